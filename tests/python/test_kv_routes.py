@@ -128,7 +128,7 @@ def test_administrator_is_told_that_credentials_get_around_a_deny(server, shop):
 
 def test_pages_keep_the_revision_of_the_first(server, shop):
     for number in range(40):
-        revision = shop.put(f"/pinned/{number:02}", "v" * 70_000)
+        revision = shop.put(f"/pinned/{number:02}", "v" * 400_000)
 
     # The export waits for its reader within the first page.
     with subprocess.Popen([BINARY, "kv", "export", "shop", "/pinned/"], stdout=subprocess.PIPE, env=environment_of(server)) as export:
@@ -136,8 +136,8 @@ def test_pages_keep_the_revision_of_the_first(server, shop):
         shop.put("/pinned/38", "later")
         shop.delete("/pinned/39")
         exported = json.loads(start + export.stdout.read())
-    assert [one["Value"] for one in exported] == ["v" * 70_000] * 40
-    assert cetcd(server, "kv", "get", "shop", "/pinned/39", "--rev", str(revision)) == "v" * 70_000
+    assert [one["Value"] for one in exported] == ["v" * 400_000] * 40
+    assert cetcd(server, "kv", "get", "shop", "/pinned/39", "--rev", str(revision)) == "v" * 400_000
     assert "future revision" in cetcd(server, "kv", "ls", "shop", "--rev", str(revision + 1000), code=1)
 
 

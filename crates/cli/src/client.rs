@@ -32,6 +32,8 @@ pub struct Client {
     is_confirmed: AtomicBool,
     /// Maps each name or ID that the user gave to the ID of its instance.
     names: Mutex<HashMap<String, String>>,
+    /// The results of [`crate::names::instance_once`], by the name or ID that the user gave.
+    instances: Mutex<HashMap<String, Reply<Etcd>>>,
     has_responded: AtomicBool,
     /// How many requests that can change something were sent.
     changes_sent: AtomicU64,
@@ -55,6 +57,7 @@ impl Client {
             ui,
             is_confirmed: is_confirmed.into(),
             names: Mutex::default(),
+            instances: Mutex::default(),
             has_responded: false.into(),
             changes_sent: 0.into(),
             steps,
@@ -149,6 +152,11 @@ impl Client {
     /// The cache that maps each name or ID that the user gave to the ID of its instance.
     pub fn instance_id_cache(&self) -> MutexGuard<'_, HashMap<String, String>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The cache of [`crate::names::instance_once`].
+    pub fn instance_cache(&self) -> MutexGuard<'_, HashMap<String, Reply<Etcd>>> {
+        self.instances.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls an action. Instances in the request may be given by name.

@@ -37,6 +37,10 @@ impl Escaped {
 
 /// A whole key in the escaped form. Spaces between other characters stay as they are.
 pub fn escape_key(key: &[u8]) -> String {
+    if key.iter().all(|byte| byte.is_ascii_graphic() && *byte != b'\\') {
+        return String::from_utf8_lossy(key).into_owned();
+    }
+
     let hex = |bytes: &[u8]| bytes.iter().flat_map(|byte| [r"\x".to_owned(), hex::encode([*byte])]).collect::<String>();
     let (mut text, mut at) = (String::new(), 0);
     for chunk in key.utf8_chunks() {

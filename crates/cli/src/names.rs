@@ -67,6 +67,38 @@ fn replace_name_with_id(client: &Client, value: &mut Value) -> Result<()> {
     Ok(())
 }
 
+/// Like [`Client::instance`], for a command that does not follow the instance's state. The request that resolves the
+/// name also describes the instance, and later calls send none.
+pub fn instance_once(client: &Client, name: &str) -> Result<Reply<Etcd>> {
+    let known = client.instance_cache().get(name).cloned();
+    if let Some(instance) = known {
+        return Ok(instance);
+    }
+
+    // The usual lookup explains why there is no single match.
+    let instance = find_unresolved(client, name)?.map_or_else(|| client.instance(name), Ok)?;
+    client.instance_cache().insert(name.to_owned(), instance.clone());
+    Ok(instance)
+}
+
+/// Resolves a name or an ID with one lookup, if that has not happened yet and exactly one instance matches.
+fn find_unresolved(client: &Client, name: &str) -> Result<Option<Reply<Etcd>>> {
+    if client.instance_id_cache().contains_key(name) {
+        return Ok(None);
+    }
+
+    let mut found = if InstanceId::parse(name).is_some() {
+        let request = DescribeEtcdInstancesRequest { instance_ids: Some(vec![name.into()]), ..Default::default() };
+        let reply = unless_refused(client.api().call(&request).map_err(Into::into))?;
+        reply.map(|reply| reply.items(|f| f.etcds)).unwrap_or_default()
+    } else {
+        instances(client)?.into_iter().filter(|one| one.name == name).collect()
+    };
+    let [only] = found.as_slice() else { return Ok(None) };
+    bind_name(client, name, vec![only.instance_id.clone()])?;
+    Ok(found.pop())
+}
+
 /// The IDs of the existing instances with this name.
 pub fn ids_for_name(client: &Client, name: &str) -> Result<Vec<String>> {
     Ok(instances(client)?.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect())

@@ -2,6 +2,7 @@
 
 mod data;
 pub mod durations;
+mod list;
 mod narrow;
 pub mod terminal;
 mod ui;
@@ -24,7 +25,7 @@ use comfy_table::{Table, presets::NOTHING};
 use console::{Term, measure_text_width};
 use serde_json::Value;
 
-pub use self::ui::Ui;
+pub use self::{list::ListPrinter, ui::Ui};
 
 /// The reader of stdout has exited, as in `cetcd list | head -1`. The command does not count as failed.
 #[derive(Debug, thiserror::Error)]

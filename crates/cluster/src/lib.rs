@@ -26,6 +26,7 @@ mod messages;
 mod metrics;
 mod operate;
 mod pace;
+pub mod packed;
 mod peer;
 pub mod quota;
 pub mod recent;
@@ -40,6 +41,7 @@ mod url;
 mod user_steps;
 pub mod users;
 mod v2;
+pub mod walk;
 mod watch;
 
 pub use age::upgrade_needs_raft_snapshot;

@@ -38,23 +38,32 @@ action! {
             /// each value is complete and base64-encoded. A page ends after 8 MiB. Cannot be combined with Prefix,
             /// Delimiter, After, Key, Limit or Contains.
             "Ranges" ranges: Option<Vec<EtcdKeyRange>> => items(1, 64);
-            /// Maximum number of keys to return from Ranges, 1 to 1000. Default: 100.
-            "RangeLimit" range_limit: Option<u64> => range(1, 1000), example("100");
+            /// Maximum number of keys to return from Ranges, 1 to 1000, or to 100,000 with Packed. Default: 100.
+            "RangeLimit" range_limit: Option<u64> => range(1, 100_000), example("100");
             /// Reads Ranges at this revision, such as the Revision of the first page. Default: the current revision.
             "Revision" revision: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
+            /// Returns PackedKeys instead of Keys, which is faster for many keys. Requires Ranges with one range. Default:
+            /// false.
+            "Packed" packed: Option<bool> => example("false");
+            /// Lists folders. A key with a `/` after its first FolderOffset bytes is returned only up to and including that
+            /// `/`, once for the whole folder, and with the version 0. Requires Packed.
+            "FolderOffset" folder_offset: Option<u64> => range(0, 2_200_000), example("1");
         }
         response: DescribeEtcdKeysResponse {
-            /// The keys.
+            /// The keys. Null with Packed.
             "Keys" keys: Option<Vec<EtcdKey>>;
+            /// The keys as etcd's protobuf message RangeResponse, base64-encoded, with only the field `kvs`. Null without
+            /// Packed.
+            "PackedKeys" packed_keys: Option<String> => example("EgQKAi9h");
             /// The groups of keys, each up to and including Delimiter. Null without Delimiter.
             "Prefixes" prefixes: Option<Vec<String>>;
             /// Number of matching keys on this and all later pages. Contains does not reduce it. Of Ranges, only those
-            /// that this page reached are counted.
+            /// that this page reached are counted. With Packed, the number of keys and folders on this page.
             "Count" count: u64 => example("1");
             /// Number of keys that this call examined. Null without Contains.
             "Searched" searched: Option<u64> => example("1");
-            /// Value to pass as After to get the next page. With Ranges, the next page starts after this key. Null on the
-            /// last page.
+            /// Value to pass as After to get the next page. With Ranges, the next page starts after this key or folder.
+            /// Null on the last page.
             "Next" next: Option<String> => example("L2E=");
             /// The revision at which the keys were read.
             "Revision" revision: u64 => example("1001");

@@ -139,7 +139,11 @@ fn spawn_error(program: &Path, error: io::Error) -> anyhow::Error {
 /// Returns the instance. Fails if it is hibernated or attached, because there is then no endpoint or no credentials to
 /// connect with.
 pub fn connectable_instance(client: &Client, id: &str) -> Result<Reply<Etcd>> {
-    let instance = client.instance(id)?;
+    require_connectable(id, client.instance(id)?)
+}
+
+/// Like [`connectable_instance`], for an instance that was looked up already. `id` is its name in the error.
+pub fn require_connectable(id: &str, instance: Reply<Etcd>) -> Result<Reply<Etcd>> {
     anyhow::ensure!(
         instance.status != "hibernated",
         "{id} is hibernated. Wake it first: `cetcd wake {}`",

@@ -37,18 +37,12 @@ use crate::{
     declaration::{Common, Examples, InstanceName, Rare},
     exit::NotFound,
     key_text::{Escaped, escape_key, escape_key_as_word},
-    output::{Format, Ui, inform, one_line, say},
+    output::{Format, ListPrinter, Ui, inform, one_line, say},
     value_display::{self, ValueDisplay},
 };
 
 /// The highest request limit that an instance can have.
 const MAX_VALUE_BYTES: u64 = 10 << 20;
-/// The target size of a page of keys.
-const TARGET_PAGE_BYTES: usize = 4 << 20;
-/// The maximum number of keys in a page.
-const MAX_PAGE_KEYS: usize = 1000;
-/// The keys in the first page, whose sizes are not known yet.
-const FIRST_PAGE_KEYS: usize = 16;
 /// The largest response that etcd sends.
 const MAX_RESPONSE_BYTES: usize = 2 << 30;
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
@@ -228,12 +222,6 @@ fn prefix_range(prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
     (if prefix.is_empty() { vec![0] } else { prefix.to_vec() }, end)
 }
 
-/// The number of keys to read next, so that a page of keys like these has about [`TARGET_PAGE_BYTES`].
-fn next_page_size(page: &[Pair]) -> usize {
-    let largest = page.iter().map(|pair| pair.key.len() + pair.value.len()).max();
-    (TARGET_PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, MAX_PAGE_KEYS)
-}
-
 impl Keys {
     /// The first key and the end of the range, as etcd takes them.
     fn range(&self) -> (Vec<u8>, Vec<u8>) {
@@ -286,50 +274,58 @@ fn get(client: &Client, get: &Get) -> Result<()> {
     ensure!(get.keys.prefix || !key.is_empty(), "the key is empty");
     let mut reader = Reader::open(client, get.keys.target.purpose(KeyCommand::Get, false), get.rev)?;
     let keys_only = get.keys_only || ui.format == Format::Name;
-    let is_data = matches!(ui.format, Format::Json | Format::Yaml);
 
     let mut left = get.limit.map_or(Ok(usize::MAX), usize::try_from)?;
-    let mut page_keys = FIRST_PAGE_KEYS;
     let mut after: Option<Vec<u8>> = None;
-    let mut all = Vec::new();
-    loop {
-        let page = reader.read_page(&get.keys, after.as_deref(), left.min(page_keys), !keys_only)?;
+    let mut printer = ListPrinter::for_data(ui);
+    let mut has_hidden = false;
+    let has_more = loop {
+        let page = reader.read_page(&get.keys, after.as_deref(), left, !keys_only)?;
         if page.pairs.is_empty() && !get.keys.prefix {
             return Err(no_such_key(&escape_key(key)).into());
         }
-        if page.pairs.is_empty() {
+        if page.pairs.is_empty() && after.is_none() {
             report_wildcard(ui, key);
         }
-        for pair in &page.pairs {
-            if is_data && get.decode && get.display.hides(&pair.value) {
-                let mut item = pair_to_json(pair, false);
-                item[value_display::HIDDEN_FIELD] = true.into();
-                all.push(item);
-            } else if is_data {
-                all.push(pair_to_json(pair, !keys_only));
-            } else if keys_only {
-                say!(ui, "{}", escape_key(&pair.key))?;
-            } else {
-                get.print(ui, pair)?;
-            }
-            left -= 1;
-        }
 
-        let Some(last) = page.pairs.last().filter(|_| page.more) else { break };
-        if left == 0 {
-            inform!(ui, "More keys match. Raise --limit to see them.");
-            break;
+        if let Some(printer) = &mut printer {
+            has_hidden |= page.pairs.iter().any(|pair| get.hides(pair));
+            printer.print(page.pairs.iter().map(|pair| get.to_json(pair)))?;
+        } else if keys_only {
+            folder::print_keys(ui, page.pairs.iter().map(|pair| pair.key.as_slice()))?;
+        } else {
+            page.pairs.iter().try_for_each(|pair| get.print(ui, pair))?;
         }
+        left = left.saturating_sub(page.pairs.len());
+
+        let Some(last) = page.pairs.last().filter(|_| page.more && left > 0) else { break page.more };
         after = Some(last.key.clone());
-        page_keys = next_page_size(&page.pairs);
+    };
+    printer.map_or(Ok(()), ListPrinter::finish)?;
+
+    if has_more {
+        inform!(ui, "More keys match. Raise --limit to see them.");
     }
-    if all.iter().any(|item| item[value_display::HIDDEN_FIELD] == true) {
+    if has_hidden {
         inform!(ui, "{}", value_display::HIDDEN_NOTE);
     }
-    if is_data { ui.print_data(&Value::Array(all)) } else { Ok(()) }
+    Ok(())
 }
 
 impl Get {
+    fn hides(&self, pair: &Pair) -> bool {
+        self.decode && self.display.hides(&pair.value)
+    }
+
+    fn to_json(&self, pair: &Pair) -> Value {
+        let is_hidden = self.hides(pair);
+        let mut item = pair_to_json(pair, !self.keys_only && !is_hidden);
+        if is_hidden {
+            item[value_display::HIDDEN_FIELD] = true.into();
+        }
+        item
+    }
+
     fn print(&self, ui: &Ui, Pair { key, value, .. }: &Pair) -> Result<()> {
         if self.decode {
             if self.keys.prefix {

@@ -21,6 +21,7 @@ use crate::{
     client::{Client, is_refusal},
     external::is_external,
     key_text::escape_key,
+    names,
 };
 
 const USE_ETCDCTL_ADVICE: &str = "Run etcdctl with your own credentials";
@@ -37,7 +38,7 @@ impl<'a> AttachedCluster<'a> {
     /// Returns `None` for a hosted instance, and also if the lookup fails. The code path for hosted instances then
     /// reports that error.
     pub fn find(client: &'a Client, id: &'a str) -> Option<Self> {
-        client.instance(id).is_ok_and(|instance| is_external(&instance)).then_some(Self { client, id })
+        names::instance_once(client, id).is_ok_and(|instance| is_external(&instance)).then_some(Self { client, id })
     }
 
     /// The error message for a flag that attached clusters do not support.
@@ -102,42 +103,27 @@ impl<'a> AttachedCluster<'a> {
     ) -> Result<(Vec<EtcdKey>, bool)> {
         let mut request = self.list_request(prefix, limit)?;
         request.after = after.map(|key| STANDARD.encode(key));
+        request.with_values = with_values.then_some(true);
 
-        loop {
-            let page = retry_if_rate_limited(|| self.client.call(&request))?;
-            let mut found = Vec::new();
-            for listed in page.keys.iter().flatten() {
-                found.extend(if with_values { self.read(&Pair::decode(listed)?.key)? } else { Some(listed.clone()) });
-            }
-
-            // If all listed keys have been deleted since, an empty page would end the caller's reading too early.
-            if !found.is_empty() || page.next.is_none() {
-                return Ok((found, page.next.is_some()));
-            }
-            request.after.clone_from(&page.next);
-        }
+        let page = retry_if_rate_limited(|| self.client.call(&request))?;
+        Ok((page.keys.clone().unwrap_or_default(), page.next.is_some()))
     }
 
-    /// Reads the entries of `kv ls`, until it has at least `enough`.
-    pub fn list_entries(&self, prefix: &[u8], is_recursive: bool, enough: usize) -> Result<Vec<Entry>> {
+    /// Reads the next entries of `kv ls`, behind the entry `after`. Also returns whether more may follow.
+    pub fn list_entries(&self, prefix: &[u8], after: Option<&[u8]>, is_recursive: bool) -> Result<(Vec<Entry>, bool)> {
         let mut request = self.list_request(prefix, MAX_PAGE_KEYS)?;
         request.delimiter = (!is_recursive).then(|| "/".to_owned());
+        request.after = after.map(|key| STANDARD.encode(key));
+        let page = retry_if_rate_limited(|| self.client.call(&request))?;
 
         let mut entries = Vec::new();
-        loop {
-            let page = retry_if_rate_limited(|| self.client.call(&request))?;
-            for key in page.keys.iter().flatten() {
-                entries.push(Entry { name: Pair::decode(key)?.key, is_folder: false });
-            }
-            let folders = page.prefixes.iter().flatten();
-            entries.extend(folders.map(|name| Entry { name: name.clone().into_bytes(), is_folder: true }));
-
-            request.after.clone_from(&page.next);
-            if request.after.is_none() || entries.len() >= enough {
-                entries.sort_by(|one, other| one.name.cmp(&other.name));
-                return Ok(entries);
-            }
+        for key in page.keys.iter().flatten() {
+            entries.push(Entry { name: Pair::decode(key)?.key, is_folder: false });
         }
+        let folders = page.prefixes.iter().flatten();
+        entries.extend(folders.map(|name| Entry { name: name.clone().into_bytes(), is_folder: true }));
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok((entries, page.next.is_some()))
     }
 
     /// The revision at which the key was last written, or 0 if it does not exist. If the read is denied, `check` runs

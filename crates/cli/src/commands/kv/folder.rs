@@ -5,14 +5,15 @@ use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::values::KeyCommand;
-use serde::Serialize;
+use cetcd_cluster::walk::{FOLDER_SEPARATOR, folder_of, start_after};
+use serde_json::{Value, json};
 
 use super::{
-    FIRST_PAGE_KEYS, MAX_VALUE_BYTES,
+    MAX_VALUE_BYTES,
     direct::Purpose,
     file, format_key_count,
     import::{instance_limits, request_bytes},
-    next_page_size, no_match_hint, pair_to_json, prefix_range,
+    no_match_hint, pair_to_json, prefix_range,
     source::{HostedReader, Reader},
 };
 use crate::{
@@ -20,14 +21,11 @@ use crate::{
     client::Client,
     declaration::{InstanceName, Rare},
     key_text::{Escaped, escape_key},
-    output::{self, Format, Ui, format_bytes, inform, say},
+    output::{self, Format, ListPrinter, Ui, format_bytes, inform, say},
 };
 
-const SEPARATOR: u8 = b'/';
 /// The end of an export.
 const EXPORT_END: &[u8] = b"\n]\n";
-/// Keys in a page of a listing. Most of a page may belong to one folder.
-const LIST_PAGE_KEYS: usize = 500;
 
 /// The keys with a prefix.
 #[derive(Debug, Clone, clap::Args)]
@@ -71,21 +69,20 @@ pub struct Export {
     folder: Folder,
 }
 
-/// A key or a folder for programs.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listed {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
-    is_folder: bool,
-}
-
 /// A key or a folder.
 pub struct Entry {
     pub name: Vec<u8>,
     pub is_folder: bool,
+}
+
+impl Entry {
+    /// The entry for programs.
+    fn to_json(&self) -> Value {
+        match str::from_utf8(&self.name) {
+            Ok(text) => json!({ "Key": text, "IsFolder": self.is_folder }),
+            Err(_) => json!({ "KeyBase64": STANDARD.encode(&self.name), "IsFolder": self.is_folder }),
+        }
+    }
 }
 
 impl Folder {
@@ -105,34 +102,45 @@ fn report_no_keys(ui: &Ui, prefix: &[u8]) {
     }
 }
 
-/// Prints the keys and folders under a prefix.
+/// Prints the keys and folders under a prefix, one page at a time.
 pub fn list(client: &Client, list: &List) -> Result<()> {
     let ui = client.ui();
-    let (prefix, limit) = (list.folder.prefix()?, list.limit.map_or(usize::MAX, std::num::NonZero::get));
-    let enough = limit.saturating_add(1);
+    let prefix = list.folder.prefix()?;
+    let mut left = list.limit.map_or(usize::MAX, std::num::NonZero::get);
     let mut reader = Reader::open(client, list.folder.purpose(KeyCommand::List, &prefix), list.folder.rev)?;
-    let mut read = |prefix: &[u8]| match &mut reader {
-        Reader::Hosted(source) => source.list_entries(prefix, list, enough),
-        Reader::Attached(cluster) => cluster.list_entries(prefix, list.recursive, enough),
+    let mut read = |prefix: &[u8], after: Option<&[u8]>, left: usize| match &mut reader {
+        // One more entry shows whether the limit cuts the list.
+        Reader::Hosted(source) => source.list_entries(prefix, after, list.recursive, left.saturating_add(1)),
+        Reader::Attached(cluster) => cluster.list_entries(prefix, after, list.recursive),
     };
-    let mut entries = read(&prefix)?;
+    let (mut entries, mut has_more) = read(&prefix, None, left)?;
+
     // `/config` means the folder `/config/`, unless other keys start with it too.
-    let own_folder = [&prefix[..], &[SEPARATOR]].concat();
-    if !prefix.ends_with(&[SEPARATOR]) && matches!(&entries[..], [only] if only.is_folder && only.name == own_folder) {
-        entries = read(&own_folder)?;
+    let own_folder = [&prefix[..], &[FOLDER_SEPARATOR]].concat();
+    let has_only_own = !has_more && matches!(&entries[..], [only] if only.is_folder && only.name == own_folder);
+    let mut listed = &prefix;
+    if has_only_own && !prefix.ends_with(&[FOLDER_SEPARATOR]) {
+        listed = &own_folder;
+        (entries, has_more) = read(listed, None, left)?;
     }
-    let (has_more, is_empty) = (entries.len() > limit, entries.is_empty());
-    entries.truncate(limit);
-    if matches!(ui.format, Format::Json | Format::Yaml) {
-        let listed = entries.into_iter().map(|Entry { name, is_folder }| match String::from_utf8(name) {
-            Ok(text) => Listed { key: Some(text), key_base64: None, is_folder },
-            Err(binary) => Listed { key: None, key_base64: Some(STANDARD.encode(binary.as_bytes())), is_folder },
-        });
-        ui.print_data(&serde_json::to_value(listed.collect::<Vec<_>>())?)?;
-    } else {
-        entries.iter().try_for_each(|entry| say!(ui, "{}", escape_key(&entry.name)))?;
-    }
-    if has_more {
+
+    let is_empty = entries.is_empty();
+    let mut printer = ListPrinter::for_data(ui);
+    let is_cut = loop {
+        let is_cut = entries.len() > left;
+        entries.truncate(left);
+        left -= entries.len();
+        match &mut printer {
+            Some(printer) => printer.print(entries.iter().map(Entry::to_json))?,
+            None => print_keys(ui, entries.iter().map(|entry| entry.name.as_slice()))?,
+        }
+
+        let Some(last) = entries.pop().filter(|_| has_more && !is_cut) else { break is_cut };
+        (entries, has_more) = read(listed, Some(last.name.as_slice()), left)?;
+    };
+    printer.map_or(Ok(()), ListPrinter::finish)?;
+
+    if is_cut {
         inform!(ui, "More keys match. Raise --limit to see them.");
     } else if is_empty {
         report_no_keys(ui, &prefix);
@@ -140,26 +148,36 @@ pub fn list(client: &Client, list: &List) -> Result<()> {
     Ok(())
 }
 
+/// Prints one key on each line, with one write for all of them.
+pub fn print_keys<'a>(ui: &Ui, keys: impl Iterator<Item = &'a [u8]>) -> Result<()> {
+    let mut lines = String::new();
+    for key in keys {
+        lines.push_str(&escape_key(key));
+        lines.push('\n');
+    }
+    // An escaped key has no control characters.
+    ui.write_bytes(lines.as_bytes())
+}
+
 impl HostedReader<'_> {
-    /// Reads the entries under `prefix`, until it has at least `enough`. The keys in a folder are skipped.
-    fn list_entries(&mut self, prefix: &[u8], list: &List, enough: usize) -> Result<Vec<Entry>> {
-        let (mut from, end) = prefix_range(prefix);
-        let mut entries: Vec<Entry> = Vec::new();
-        loop {
-            let page = self.read_page((&from, &end), LIST_PAGE_KEYS, false)?;
-            for key in page.pairs.iter().map(|pair| pair.key.as_slice()) {
-                let separator = key[prefix.len()..].iter().position(|byte| *byte == SEPARATOR && !list.recursive);
-                let name = separator.map_or(key, |at| &key[..=prefix.len() + at]);
-                if entries.last().is_none_or(|last| last.name != name) {
-                    entries.push(Entry { name: name.to_vec(), is_folder: separator.is_some() });
-                }
-            }
-            from = match entries.last().filter(|_| page.more && entries.len() < enough) {
-                Some(entry) if entry.is_folder => prefix_range(&entry.name).1,
-                Some(entry) => [&entry.name[..], &[0]].concat(),
-                None => return Ok(entries),
-            };
+    /// Reads up to `limit` entries under `prefix`, behind the entry `after`. Also returns whether more follow.
+    fn list_entries(
+        &mut self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        is_recursive: bool,
+        limit: usize,
+    ) -> Result<(Vec<Entry>, bool)> {
+        let offset = (!is_recursive).then_some(prefix.len());
+        let (first, end) = prefix_range(prefix);
+        let from = after.map_or(first, |last| start_after(last, offset));
+        let page = self.list_page((&from, &end), limit, offset)?;
+
+        let mut entries = Vec::with_capacity(page.pairs.len());
+        for pair in page.pairs {
+            entries.push(Entry { is_folder: folder_of(&pair.key, offset).is_some(), name: pair.key });
         }
+        Ok((entries, page.more))
     }
 }
 
@@ -172,10 +190,10 @@ pub fn export(client: &Client, export: &Export) -> Result<()> {
     let prefix = export.folder.prefix()?;
     let mut source = HostedReader::open(client, export.folder.purpose(KeyCommand::Export, &prefix), export.folder.rev)?;
     let (mut from, end) = prefix_range(&prefix);
-    let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, FIRST_PAGE_KEYS);
+    let (mut count, mut leased) = (0_usize, 0_usize);
     let (mut bytes, mut largest) = (EXPORT_END.len() as u64, (0, Vec::new()));
     loop {
-        let page = source.read_page((&from, &end), page_keys, true)?;
+        let page = source.read_page((&from, &end), usize::MAX, true)?;
         for pair in &page.pairs {
             let entry = output::one_line(&pair_to_json(pair, true).to_string());
             let line = format!("{}\n{entry}", if count == 0 { "[" } else { "," });
@@ -189,7 +207,7 @@ pub fn export(client: &Client, export: &Export) -> Result<()> {
             leased += usize::from(pair.lease.is_some());
         }
         let Some(last) = page.pairs.last().filter(|_| page.more) else { break };
-        (from, page_keys) = ([&last.key[..], &[0]].concat(), next_page_size(&page.pairs));
+        from = [&last.key[..], &[0]].concat();
     }
     if count == 0 {
         report_no_keys(ui, &prefix);

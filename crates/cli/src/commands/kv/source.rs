@@ -5,10 +5,16 @@ use anyhow::{Context, Result, anyhow, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     Code,
-    actions::DescribeEtcdKeysRequest,
+    actions::{DescribeEtcdKeysRequest, DescribeEtcdKeysResponse},
     structures::{Etcd, EtcdKey, EtcdKeyRange},
 };
-use etcd_client::{GetOptions, KeyValue, ResponseHeader};
+use cetcd_client::Reply;
+use cetcd_cluster::{
+    browse::{FoundKey, KeyPage, KeyRange, to_found_key},
+    packed,
+    walk::{MAX_PAGE_KEYS, Walk},
+};
+use etcd_client::{KeyValue, ResponseHeader};
 
 use super::{
     Keys,
@@ -19,6 +25,7 @@ use super::{
 use crate::{
     client::{Client, Error},
     commands::ctl,
+    names,
 };
 
 /// The maximum total size of the keys in a request to the API.
@@ -51,6 +58,12 @@ impl From<&KeyValue> for Pair {
     }
 }
 
+impl From<FoundKey> for Pair {
+    fn from(FoundKey { key, value, version, create_revision, mod_revision, lease }: FoundKey) -> Self {
+        Self { key, value, create_revision, mod_revision, version, lease: (lease != 0).then(|| format!("{lease:x}")) }
+    }
+}
+
 impl Pair {
     /// Reads a key of the API, whose value is either text or base64.
     pub fn decode(found: &EtcdKey) -> Result<Self> {
@@ -74,6 +87,12 @@ pub struct Page {
     /// Whether keys after the last one may match.
     pub more: bool,
     pub revision: u64,
+}
+
+impl Page {
+    fn new(keys: Vec<FoundKey>, more: bool, revision: u64) -> Self {
+        Self { pairs: keys.into_iter().map(Pair::from).collect(), more, revision }
+    }
 }
 
 /// The first key and the end of a range, as etcd takes them. An empty end selects only that key.
@@ -120,7 +139,7 @@ pub struct HostedReader<'a> {
 
 impl<'a> HostedReader<'a> {
     pub fn open(client: &'a Client, purpose: Purpose<'a>, revision: Option<i64>) -> Result<Self> {
-        let instance = Etcd::clone(&*ctl::connectable_instance(client, purpose.id)?);
+        let instance = Etcd::clone(&*ctl::require_connectable(purpose.id, names::instance_once(client, purpose.id)?)?);
         let mut source = Self { client, purpose, instance, revision: revision.map(i64::unsigned_abs), session: None };
         if purpose.address.is_some() {
             source.switch_to_direct(DirectReason::for_address())?;
@@ -140,11 +159,36 @@ impl<'a> HostedReader<'a> {
         Ok(())
     }
 
-    /// Reads up to `limit` keys, at the revision of the earlier pages.
+    /// Reads up to `limit` keys, at the revision of the earlier pages. A page also has a limit in bytes, so pass
+    /// `usize::MAX` to read many keys.
     pub fn read_page(&mut self, range: Range<'_>, limit: usize, with_values: bool) -> Result<Page> {
-        let page = match self.read_through_api(&[range], limit, with_values)? {
-            Some(page) => page,
-            None => self.read_directly(range, limit, with_values)?,
+        self.walk(range, limit, with_values, None)
+    }
+
+    /// Like [`Self::read_page`], without values. A key with a `/` at or after `folder_offset` is listed as its folder.
+    pub fn list_page(&mut self, range: Range<'_>, limit: usize, folder_offset: Option<usize>) -> Result<Page> {
+        self.walk(range, limit, false, folder_offset)
+    }
+
+    fn walk(&mut self, range: Range<'_>, limit: usize, values: bool, folder_offset: Option<usize>) -> Result<Page> {
+        let limit = u32::try_from(limit).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
+        let request = DescribeEtcdKeysRequest {
+            range_limit: Some(limit.into()),
+            with_values: Some(values),
+            packed: Some(true),
+            folder_offset: folder_offset.map(|offset| offset as u64),
+            ..Default::default()
+        };
+
+        let page = if let Some(reply) = self.request_ranges(&[range], request)? {
+            let bytes = reply.packed_keys.as_ref().and_then(|text| STANDARD.decode(text).ok());
+            let keys = bytes.as_deref().and_then(packed::unpack).context("the server sent malformed keys")?;
+            Page::new(keys, reply.next.is_some(), reply.revision)
+        } else {
+            let (from, end) = range;
+            let to = if end.is_empty() { KeyRange::next_key(from) } else { end.to_vec() };
+            let range = KeyRange { from: from.to_vec(), to, limit, values };
+            self.walk_directly(Walk::new(range, folder_offset, self.revision.unwrap_or(0)))?
         };
         self.revision = self.revision.or(Some(page.revision));
         Ok(page)
@@ -152,6 +196,23 @@ impl<'a> HostedReader<'a> {
 
     /// Reads ascending ranges. Returns `None` if the route is direct, or has just become so.
     pub fn read_through_api(&mut self, ranges: &[Range<'_>], limit: usize, with_values: bool) -> Result<Option<Page>> {
+        let request = DescribeEtcdKeysRequest {
+            range_limit: Some(limit as u64),
+            with_values: Some(with_values),
+            ..Default::default()
+        };
+        let Some(reply) = self.request_ranges(ranges, request)? else { return Ok(None) };
+
+        let pairs = reply.keys.iter().flatten().map(Pair::decode).collect::<Result<_>>()?;
+        Ok(Some(Page { pairs, more: reply.next.is_some(), revision: reply.revision }))
+    }
+
+    /// Sends `request` for these ranges. Returns `None` if the route is direct, or has just become so.
+    fn request_ranges(
+        &mut self,
+        ranges: &[Range<'_>],
+        request: DescribeEtcdKeysRequest,
+    ) -> Result<Option<Reply<DescribeEtcdKeysResponse>>> {
         if ranges.iter().map(|(from, end)| from.len() + end.len()).sum::<usize>() > MAX_REQUEST_KEY_BYTES {
             self.switch_to_direct(DirectReason::new("The API reads at most 1 MiB of key names in one request."))?;
         }
@@ -166,10 +227,8 @@ impl<'a> HostedReader<'a> {
         let request = DescribeEtcdKeysRequest {
             instance_id: self.instance.instance_id.clone(),
             ranges: Some(ranges.iter().map(encoded).collect()),
-            range_limit: Some(limit as u64),
             revision: self.revision,
-            with_values: Some(with_values),
-            ..Default::default()
+            ..request
         };
         let reply = match route::retry_if_rate_limited(|| self.client.call(&request)) {
             Ok(reply) => reply,
@@ -178,20 +237,21 @@ impl<'a> HostedReader<'a> {
 
         // Later messages quote keys, and a key may look like the instance's ID.
         self.client.ui().disable_name_substitution();
-        let pairs = reply.keys.iter().flatten().map(Pair::decode).collect::<Result<_>>()?;
-        Ok(Some(Page { pairs, more: reply.next.is_some(), revision: reply.revision }))
+        Ok(Some(reply))
     }
 
-    fn read_directly(&self, (from, end): Range<'_>, limit: usize, with_values: bool) -> Result<Page> {
+    fn walk_directly(&self, mut walk: Walk) -> Result<Page> {
         let session = self.session.as_ref().context("there is no connection to etcd")?;
-        let options = GetOptions::new()
-            .with_range(end)
-            .with_limit(i64::try_from(limit)?)
-            .with_revision(i64::try_from(self.revision.unwrap_or(0))?);
-        let reply = session.read(from, if with_values { options } else { options.with_keys_only() })?;
+        while let Some(range) = walk.next_read() {
+            let mut reply =
+                session.read(&range.from, range.options().with_revision(i64::try_from(walk.revision())?))?;
+            let revision = reply.header().map_or(0, ResponseHeader::revision).unsigned_abs();
+            let keys = reply.take_kvs().into_iter().map(to_found_key).collect();
+            walk.add(KeyPage { keys, more: reply.more(), count: reply.count().unsigned_abs(), revision });
+        }
 
-        let revision = reply.header().map_or(0, ResponseHeader::revision).unsigned_abs();
-        Ok(Page { pairs: reply.kvs().iter().map(Pair::from).collect(), more: reply.more(), revision })
+        let KeyPage { keys, more, revision, .. } = walk.finish();
+        Ok(Page::new(keys, more, revision))
     }
 }
 

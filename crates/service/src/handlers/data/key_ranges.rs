@@ -8,7 +8,11 @@ use cetcd_api::{
     structures::{EtcdKey, EtcdKeyRange},
     text,
 };
-use cetcd_cluster::browse::{FoundKey, KeyPage, KeyRange};
+use cetcd_cluster::{
+    browse::{FoundKey, KeyPage, KeyRange},
+    packed,
+    walk::Walk,
+};
 use cetcd_core::Instance;
 
 use super::{
@@ -20,6 +24,8 @@ use crate::Service;
 
 /// The default of `RangeLimit`.
 const DEFAULT_PAGE_KEYS: u32 = 100;
+/// The largest `RangeLimit` without `Packed`.
+const MAX_UNPACKED_KEYS: u64 = 1000;
 /// A page takes no further key once its keys and values have this size.
 const MAX_PAGE_BYTES: usize = 8 << 20;
 
@@ -31,6 +37,7 @@ impl Service {
         writable: bool,
     ) -> Result<DescribeEtcdKeysResponse, Error> {
         let ranges = parse_ranges(request)?;
+        check_packing(request, &ranges)?;
         // Refuse attached clusters: their owner has agreed only to the bounded reads that the other parameters make.
         let Some(past) = self.past.as_ref().filter(|_| instance.spec.hosting.is_hosted()) else {
             return Err(refusal!(
@@ -42,6 +49,16 @@ impl Service {
 
         let through = self.member_targets(instance).await?;
         let limit = request.range_limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(DEFAULT_PAGE_KEYS);
+        if let (Some(true), [range]) = (request.packed, ranges.as_slice()) {
+            let folder_offset = request.folder_offset.and_then(|offset| usize::try_from(offset).ok());
+            let mut walk = Walk::new(KeyRange { limit, ..range.clone() }, folder_offset, request.revision.unwrap_or(0));
+            while let Some(next) = walk.next_read() {
+                let read = past.live_clusters().keys_at(&through, &next, walk.revision()).await;
+                walk.add(read.map_err(|reason| range_read_error(instance, &reason))?);
+            }
+            return Ok(packed_response(walk.finish(), writable));
+        }
+
         let mut gathered = PageBuilder::new(limit, request.revision.unwrap_or(0));
         for range in ranges {
             if gathered.is_full() {
@@ -60,6 +77,7 @@ impl Service {
         Ok(DescribeEtcdKeysResponse {
             next: keys.last().filter(|_| more).map(|last| BASE64_STANDARD.encode(&last.key)),
             keys: Some(keys.into_iter().map(|key| to_api_key_untruncated(key, with_value)).collect()),
+            packed_keys: None,
             prefixes: None,
             count,
             searched: None,
@@ -67,6 +85,40 @@ impl Service {
             writable,
         })
     }
+}
+
+fn packed_response(KeyPage { keys, more, count, revision }: KeyPage, writable: bool) -> DescribeEtcdKeysResponse {
+    DescribeEtcdKeysResponse {
+        next: keys.last().filter(|_| more).map(|last| BASE64_STANDARD.encode(&last.key)),
+        keys: None,
+        packed_keys: Some(BASE64_STANDARD.encode(packed::pack(keys))),
+        prefixes: None,
+        count,
+        searched: None,
+        revision,
+        writable,
+    }
+}
+
+/// Checks the parameters that depend on `Packed`.
+fn check_packing(request: &DescribeEtcdKeysRequest, ranges: &[KeyRange]) -> Result<(), Error> {
+    let is_packed = request.packed == Some(true);
+    if is_packed && ranges.len() != 1 {
+        return Err(invalid_parameter(
+            "Ranges",
+            text!("must have one range with `Packed`", "与 `Packed` 同时使用时只能有一个范围"),
+        ));
+    }
+    if !is_packed && request.folder_offset.is_some() {
+        return Err(invalid_parameter("FolderOffset", text!("needs `Packed`", "须与 `Packed` 同时使用")));
+    }
+    if !is_packed && request.range_limit > Some(MAX_UNPACKED_KEYS) {
+        return Err(invalid_parameter(
+            "RangeLimit",
+            text!("must be at most 1000 without `Packed`", "未使用 `Packed` 时不能超过 1000"),
+        ));
+    }
+    Ok(())
 }
 
 /// A page that is filled from several reads.

@@ -40,7 +40,8 @@ impl Handler<DescribeEtcdKeys> for Service {
         let instance = self.visible_instance(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
-        if request.ranges.is_some() || request.range_limit.is_some() || request.revision.is_some() {
+        let is_packed = request.packed == Some(true) || request.folder_offset.is_some();
+        if request.ranges.is_some() || request.range_limit.is_some() || request.revision.is_some() || is_packed {
             return self.read_ranges(&instance, &request, writable).await;
         }
 
@@ -75,6 +76,7 @@ impl Handler<DescribeEtcdKeys> for Service {
                 return Ok(DescribeEtcdKeysResponse {
                     next: listing.last.filter(|_| listing.page.more).map(|last| BASE64_STANDARD.encode(last)),
                     keys: Some(listing.page.keys.into_iter().map(|key| to_api_key(key, false)).collect()),
+                    packed_keys: None,
                     prefixes: Some(listing.groups),
                     count: listing.page.count,
                     searched: None,
@@ -93,6 +95,7 @@ impl Handler<DescribeEtcdKeys> for Service {
         let next = page.keys.last().filter(|_| page.more && !is_single).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
             keys: Some(page.keys.into_iter().map(|key| to_api_key(key, with_value)).collect()),
+            packed_keys: None,
             prefixes: None,
             count: page.count,
             searched: None,
@@ -121,6 +124,7 @@ impl Service {
         })?;
         Ok(DescribeEtcdKeysResponse {
             keys: Some(matches.keys.into_iter().map(|key| to_api_key(key, false)).collect()),
+            packed_keys: None,
             prefixes: None,
             count: matches.count,
             searched: Some(matches.searched),
