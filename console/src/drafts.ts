@@ -71,6 +71,11 @@ export function hasDrafts(): boolean {
   return Object.values(parked?.drafts ?? {}).some(({ isInput }) => isInput)
 }
 
+/** Whether a form on the page has a draft that differs from its initial value. */
+export function hasChangedInput(): boolean {
+  return [...current.values()].some(({ isInput }) => isInput)
+}
+
 function useKept<T>(name: string, initial: T, isInput: boolean, withoutSecrets?: (value: T) => T): State<T> {
   const [unchanged] = useState(initial)
   const [value, setValue] = useState(() => {

@@ -6,6 +6,7 @@ import { BASE } from './api/base'
 import { ApiError } from './api/client'
 import { linkFailure, redeemLink } from './api/link'
 import { isReturn } from './api/login'
+import { NetworkError } from './api/reply'
 import { hasDrafts } from './drafts'
 import { announce } from './i18n'
 import { createConsoleRouter } from './router'
@@ -18,15 +19,25 @@ applyTheme()
 announce()
 preventAccidents()
 
+function shouldRetry(failures: number, error: unknown): boolean {
+  // The API would repeat any other refusal.
+  if (error instanceof ApiError) return error.code === 'RequestLimitExceeded' && failures < 3
+  // After a timeout the user has waited long enough, and the server may still be working on the request.
+  if (error instanceof NetworkError && error.isTimeout) return false
+  return failures < 1
+}
+
 const queries = new QueryClient({
   defaultOptions: {
     queries: {
-      // What the API refused it would refuse again; where nobody answered, the next look is soon enough.
-      retry: (failures, error) =>
-        error instanceof ApiError ? error.code === 'RequestLimitExceeded' && failures < 3 : failures < 1,
+      retry: shouldRetry,
       retryDelay: 1000,
       refetchOnWindowFocus: true,
+      // By default, requests would pause without an error while the browser is offline.
+      networkMode: 'always',
+      refetchOnReconnect: true,
     },
+    mutations: { networkMode: 'always' },
   },
 })
 

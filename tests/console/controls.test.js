@@ -122,6 +122,8 @@ chapter('confirmed changes of policies and key pairs are made', async ({ page })
   await button('New key pair').click();
   await confirm('confirm-key-pair');
   await page.getByText('It will not be shown again').waitFor();
+  await button('Close').click();
+  await button('Close anyway').click();
   const keys = api('ListAccessKeys', { TargetUin: user.Uin }).AccessKeys;
   assert.deepEqual(keys.map(({ Status }) => Status).sort(), ['Active', 'Inactive']);
   await inspect(page, 'confirm-users');

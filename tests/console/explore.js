@@ -93,7 +93,7 @@ class Explorer {
     const tried = [];
     while ((await this.#dialogCount()) && (await this.#operateNext(tried)));
 
-    const discard = this.page.getByRole('button', { name: 'Discard', exact: true });
+    const discard = this.page.getByTestId('discard');
     while (await this.#dialogCount()) {
       await ((await discard.count()) ? discard.click() : this.page.locator('dialog[open]').press('Escape'));
       await this.settle();

@@ -6,6 +6,7 @@ import { BASE } from './base'
 import { type Fields, fetchReply, isObject, NetworkError, type Reply, rethrowAs } from './reply'
 import { CHANGES, SERVICE_OF, VERSIONS } from './services.gen'
 import { sign, type Signature } from './sign'
+import { timeoutOf } from './timeouts'
 import type { Actions } from './types'
 
 const CONTENT_TYPE = 'application/json'
@@ -166,7 +167,8 @@ async function send(caller: Caller, action: string, request: unknown, signal?: A
 }
 
 function post({ headers, body }: Pick<SignedRequest, 'headers' | 'body'>, signal?: AbortSignal): Promise<Reply> {
-  return fetchReply(BASE, { method: 'POST', headers, body, cache: 'no-store', redirect: 'error', signal })
+  const timeout = timeoutOf(headers['X-TC-Action'] ?? '')
+  return fetchReply(BASE, { method: 'POST', headers, body, cache: 'no-store', redirect: 'error', signal }, timeout)
 }
 
 /** Returns the result in the API's envelope, or throws its error. Any other reply is a `NetworkError`. */

@@ -1,4 +1,4 @@
-// What the server tells as it happens: one stream for the whole page. While it is open, records are asked for when
+// What the server tells as it happens: one stream for the whole browser. While it is open, records are asked for when
 // they have changed, and by the clock only now and then, in case something was missed.
 
 import { useQueryClient, type QueryClient } from '@tanstack/react-query'
@@ -8,6 +8,8 @@ import { BASE } from './base'
 import { callNamed } from './client'
 import { NetworkError } from './reply'
 import { parser, type Message } from './sse'
+import { watchdog } from './timeouts'
+import { takeTurns } from './turn'
 
 /** Milliseconds between two looks at a record while the stream says when it changes. */
 const SELDOM = 30_000
@@ -76,16 +78,15 @@ class Refresher {
   }
 }
 
-/** Follows what happens in the region for as long as the caller is shown. */
+/** Follows what happens in the region for as long as the caller is shown and this tab has the turn. */
 export function useLive(): void {
   const queries = useQueryClient()
   const session = useSession()
   const who = session && `${session.secretId} ${session.region}`
   useEffect(() => {
     if (!who) return
-    const stop = new AbortController()
-    void follow(new Refresher(queries), stop.signal)
-    return () => stop.abort()
+    const refresher = new Refresher(queries)
+    return takeTurns((turn) => void follow(refresher, turn))
   }, [queries, who])
 }
 
@@ -111,7 +112,8 @@ async function follow(refresher: Refresher, stop: AbortSignal): Promise<void> {
       // Tried again below; the pages' own questions say what is wrong.
     }
     // Until it is open again, the clock decides; and whether the server is there at all is asked now.
-    if (open) refresher.everything()
+    // A hidden tab refreshes when it is shown again.
+    if (open && !document.hidden) refresher.everything()
     open = false
     await rest(wait, stop)
     wait = Math.min(2 * wait, LONGEST_WAIT)
@@ -120,15 +122,15 @@ async function follow(refresher: Refresher, stop: AbortSignal): Promise<void> {
 
 async function stream(stop: AbortSignal, take: (message: Message) => void): Promise<void> {
   const { Ticket, Path } = (await callNamed('OpenEtcdEventStream', {}, stop)) as { Ticket: string; Path: string }
-  const silent = new AbortController()
-  let timer = setTimeout(() => silent.abort(), SILENCE)
+  const silence = watchdog(SILENCE, stop)
+  const finished = new AbortController()
   try {
     const answer = await fetch(`${BASE}${Path.slice(1)}`, {
       headers: { 'X-Cetcd-Ticket': Ticket, Accept: 'text/event-stream' },
       credentials: 'omit',
       cache: 'no-store',
       redirect: 'error',
-      signal: AbortSignal.any([stop, silent.signal]),
+      signal: AbortSignal.any([silence.signal, finished.signal]),
     })
     const isStream = answer.ok && answer.headers.get('Content-Type')?.startsWith('text/event-stream')
     if (!isStream || !answer.body) throw new NetworkError({ status: answer.status })
@@ -137,14 +139,13 @@ async function stream(stop: AbortSignal, take: (message: Message) => void): Prom
     for (;;) {
       const { done, value } = await reader.read()
       if (done) return
-      clearTimeout(timer)
-      timer = setTimeout(() => silent.abort(), SILENCE)
+      silence.extend()
       feed(value)
     }
   } finally {
-    clearTimeout(timer)
+    silence.clear()
     // Closes a reply that was not read to its end.
-    silent.abort()
+    finished.abort()
   }
 }
 

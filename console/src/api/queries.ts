@@ -5,13 +5,16 @@ import { useSession } from '../session'
 import { call, callNamed, type ActionName, type RequestOf, type ResponseOf } from './client'
 import { everyInstance, PAGE, refuseTakenName } from './instances'
 import { paced } from './live'
-import { rethrowAs } from './reply'
+import { within } from './timeouts'
 import type { Etcd, EtcdTaskInfo, TaskStepInfo } from './types'
 
 /** Milliseconds between two looks while something is changing, while all is quiet, and where the list is long. */
 export const LIVELY = 1500
 export const CALM = 5000
 const SLOW = 15_000
+/** Milliseconds that an accepted change waits for the page to show it, and for its task to be found. */
+const REFRESH_WAIT = 1000
+const TASK_WAIT = 3000
 
 interface Options {
   enabled?: boolean
@@ -147,34 +150,50 @@ export function useTaskSteps(task: string, enabled: boolean, open = false): UseQ
   })
 }
 
+/** Refreshes the page after a change. The wait is short, so that a slow read cannot keep a dialog open. */
+export function useRefresh(): () => Promise<void> {
+  const queries = useQueryClient()
+  return () => within(REFRESH_WAIT, queries.invalidateQueries())
+}
+
+async function sendChange(action: string, request: unknown): Promise<Record<string, unknown>> {
+  await refuseTakenName(action, request)
+  return callNamed(action, request)
+}
+
 /** Sends changes, and has everything on the page looked at again. */
 export function useChange() {
-  const queries = useQueryClient()
+  const refresh = useRefresh()
   return async (action: string, request: unknown): Promise<Record<string, unknown>> => {
-    await refuseTakenName(action, request)
-    const answer = await callNamed(action, request)
-    await queries.invalidateQueries()
+    const answer = await sendChange(action, request)
+    await refresh()
     return answer
   }
 }
 
+/** The ID of the task that a change began. Undefined if it needed none, and null if the tasks could not be read. */
+export type BegunTask = string | null | undefined
+
 /** What came of a change that the server accepted. */
 export interface Accepted {
   answer: Record<string, unknown>
-  /** The task that was begun for it; absent where none had to be. */
-  task?: string
+  task?: BegunTask
+}
+
+/** Never fails, because the change was accepted and its response may hold a secret. */
+async function newTask(id: string, before: string[]): Promise<BegunTask> {
+  const after = await within(TASK_WAIT, tasksOf(id)).catch(() => undefined)
+  return after ? after.find((task) => !before.includes(task.TaskID))?.TaskID : null
 }
 
 /** Sends a change of the instance `id`, and finds the task that was begun for it. */
 export function useBegin() {
-  const change = useChange()
+  const refresh = useRefresh()
   return async (action: string, request: unknown, id?: string): Promise<Accepted> => {
-    if (!id) return { answer: await change(action, request) }
-    const before = (await tasksOf(id)).map((task) => task.TaskID)
-    const answer = await change(action, request)
-    // The change was accepted, but only its task can show whether it took effect.
-    const after = await tasksOf(id).catch(rethrowAs('change'))
-    return { answer, task: after.find((task) => !before.includes(task.TaskID))?.TaskID }
+    const before = id ? (await tasksOf(id)).map((task) => task.TaskID) : []
+    const answer = await sendChange(action, request)
+    const [task] = await Promise.all([id ? newTask(id, before) : undefined, refresh()])
+    return { answer, task }
   }
 }
 

@@ -1,5 +1,7 @@
 // Reads HTTP replies. Any of them may come from a proxy, so each caller checks that it has the expected form.
 
+import { REQUEST_TIMEOUT, watchdog } from './timeouts'
+
 export type Fields = Record<string, unknown>
 
 export interface Reply {
@@ -22,6 +24,10 @@ export class NetworkError extends Error {
     this.name = 'NetworkError'
     this.status = facts.status
     this.isOutcomeUnknown = facts.isOutcomeUnknown ?? false
+  }
+
+  get isTimeout(): boolean {
+    return this.cause instanceof DOMException && this.cause.name === 'TimeoutError'
   }
 }
 
@@ -46,13 +52,16 @@ export function fieldsOf(body: string): Fields {
   }
 }
 
-export async function fetchReply(url: string, init: RequestInit = {}): Promise<Reply> {
+export async function fetchReply(url: string, init: RequestInit = {}, timeout = REQUEST_TIMEOUT): Promise<Reply> {
+  const { signal, clear } = watchdog(timeout, init.signal)
   try {
-    const response = await fetch(url, { credentials: 'omit', ...init })
+    const response = await fetch(url, { credentials: 'omit', ...init, signal })
     const date = Date.parse(response.headers.get('date') ?? '')
     return { status: response.status, fields: fieldsOf(await response.text()), date }
   } catch (cause) {
     if (init.signal?.aborted) throw cause
-    throw new NetworkError({ cause })
+    throw new NetworkError({ cause: signal.reason ?? cause })
+  } finally {
+    clear()
   }
 }

@@ -6,6 +6,7 @@ import { BASE } from './base'
 import { call, resultOf } from './client'
 import { refuseTakenName } from './instances'
 import { fieldsOf, NetworkError, rethrowAs } from './reply'
+import { TRANSFER_TIMEOUT, watchdog } from './timeouts'
 import type { EtcdRestoreTarget, ImportEtcdSnapshotResponse } from './types'
 
 /** How much of the file the first request carries. A browser reports a refused upload only after sending all of it. */
@@ -30,15 +31,20 @@ export async function importSnapshot(
   upload.setRequestHeader('X-TC-Language', language() === 'zh' ? 'zh-CN' : 'en-US')
   const token = currentSession()?.token
   if (token) upload.setRequestHeader('X-TC-Token', token)
-  upload.upload.onprogress = (event) => onProgress(event.loaded)
-  signal.addEventListener('abort', () => upload.abort())
+  const stall = watchdog(TRANSFER_TIMEOUT, signal)
+  upload.upload.onprogress = (event) => {
+    stall.extend()
+    onProgress(event.loaded)
+  }
+  stall.signal.addEventListener('abort', () => upload.abort())
   const result = await new Promise((resolve, reject) => {
     upload.onload = resolve
     upload.onerror = (event) => reject(new NetworkError({ cause: event }))
-    upload.onabort = () => reject(signal.reason)
+    upload.onabort = () => reject(signal.aborted ? signal.reason : new NetworkError({ cause: stall.signal.reason }))
     upload.send(file)
   })
     .then(() => resultOf({ status: upload.status, fields: fieldsOf(upload.responseText) }))
     .catch(rethrowAs('change'))
+    .finally(stall.clear)
   return result as unknown as ImportEtcdSnapshotResponse
 }

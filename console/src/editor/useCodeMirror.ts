@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'react'
+import { REQUEST_TIMEOUT, within } from '../api/timeouts'
 
 type CodeMirror = typeof import('./codemirror')
 
@@ -12,10 +13,10 @@ export function useCodeMirror(isNeeded = true): CodeMirror | null | undefined {
   const [result, setResult] = useState<CodeMirror | null | undefined>(loaded)
   useEffect(() => {
     if (!isNeeded) return
-    import('./codemirror').then(
+    within(REQUEST_TIMEOUT, import('./codemirror')).then(
       (module) => {
-        loaded = module
-        setResult(module)
+        loaded ??= module
+        setResult(module ?? null)
       },
       () => setResult(null),
     )

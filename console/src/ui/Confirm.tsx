@@ -19,10 +19,13 @@ interface Props {
   /** It cannot be done now, whatever is typed. */
   disabled?: boolean
   onConfirm: () => Promise<unknown>
+  /** Present while a preparation is under way that can be stopped. */
+  onStop?: () => void
   onClose: () => void
 }
 
-export function Confirm({ title, children, name, action, danger = false, disabled = false, onConfirm, onClose }: Props) {
+export function Confirm(props: Props) {
+  const { title, children, name, action, danger = false, disabled = false, onConfirm, onStop, onClose } = props
   const t = useT()
   const [typed, setTyped] = useState('')
   const [busy, setBusy] = useState(false)
@@ -44,23 +47,21 @@ export function Confirm({ title, children, name, action, danger = false, disable
   return (
     <Dialog
       title={title}
+      dismiss="cancel"
+      busy={busy}
+      onStop={onStop}
       onClose={onClose}
       footer={
-        <>
-          <Button variant="outline" onClick={onClose}>
-            {t('common.cancel')}
-          </Button>
-          <Button
-            theme={danger ? 'danger' : 'primary'}
-            type="submit"
-            form="confirm"
-            disabled={!ready}
-            loading={busy}
-            data-testid="confirm"
-          >
-            {action}
-          </Button>
-        </>
+        <Button
+          theme={danger ? 'danger' : 'primary'}
+          type="submit"
+          form="confirm"
+          disabled={!ready}
+          loading={busy}
+          data-testid="confirm"
+        >
+          {action}
+        </Button>
       }
     >
       <form id="confirm" onSubmit={submit} className="stack">
@@ -68,7 +69,15 @@ export function Confirm({ title, children, name, action, danger = false, disable
         {name !== undefined && (
           <Field label={t('confirm.type', { name })}>
             {(control) => (
-              <Input {...control} value={typed} onChange={setTyped} autoComplete="off" spellCheck={false} autoFocus />
+              <Input
+                {...control}
+                value={typed}
+                onChange={setTyped}
+                autoComplete="off"
+                spellCheck={false}
+                autoFocus
+                data-confirmation
+              />
             )}
           </Field>
         )}

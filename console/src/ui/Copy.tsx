@@ -14,8 +14,15 @@ async function copy(text: string): Promise<boolean> {
   }
 }
 
+interface CopyProps {
+  text: string
+  label?: string
+  words?: string
+  onCopied?: () => void
+}
+
 /** `label` names the text for screen readers. `words` replace "Copy". */
-export function CopyButton({ text, label, words: idle }: { text: string; label?: string; words?: string }) {
+export function CopyButton({ text, label, words: idle, onCopied }: CopyProps) {
   const t = useT()
   const [done, setDone] = useState<boolean>()
   useEffect(() => {
@@ -23,12 +30,17 @@ export function CopyButton({ text, label, words: idle }: { text: string; label?:
     const timer = setTimeout(() => setDone(undefined), 1500)
     return () => clearTimeout(timer)
   }, [done])
+  const take = async () => {
+    const isCopied = await copy(text)
+    setDone(isCopied)
+    if (isCopied) onCopied?.()
+  }
   const words = done === undefined ? (idle ?? t('common.copy')) : t(done ? 'common.copied' : 'common.notCopied')
   return (
     <RowButton
       className="copy"
       aria-label={label ? `${words}: ${label}` : words}
-      onClick={async () => setDone(await copy(text))}
+      onClick={take}
     >
       {words}
     </RowButton>
@@ -36,11 +48,11 @@ export function CopyButton({ text, label, words: idle }: { text: string; label?:
 }
 
 /** A value that is often pasted elsewhere. */
-export function Copyable({ text }: { text: string }) {
+export function Copyable({ text, onCopied }: Pick<CopyProps, 'text' | 'onCopied'>) {
   return (
     <span className="copyable">
       <span className="mono">{text}</span>
-      <CopyButton text={text} label={text} />
+      <CopyButton text={text} label={text} onCopied={onCopied} />
     </span>
   )
 }

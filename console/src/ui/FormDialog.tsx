@@ -7,7 +7,6 @@ import { Dialog } from './Dialog'
 import { Alert } from './Notice'
 import { Failure } from './States'
 import { Button } from './td'
-import { useDiscard } from './useDiscard'
 import type { Form } from './useForm'
 
 interface Props {
@@ -18,55 +17,51 @@ interface Props {
   danger?: boolean
   /** Another button, shown before the one that submits. */
   secondary?: ReactNode
-  /** Whether the form has input that must not be discarded without a question. */
+  /** Whether there is unsaved input. By default, there is once the user has typed. */
   isChanged?: boolean
   onClose: () => void
   children: ReactNode
 }
 
 export function FormDialog(props: Props) {
-  const { title, form, submit, disabled = false, danger = false, isChanged = false, secondary, onClose, children } = props
+  const { title, form, submit, disabled = false, danger = false, isChanged, secondary, onClose, children } = props
   const t = useT()
   const id = useId()
   const may = useMay()
-  const [close, question] = useDiscard(isChanged, onClose)
   return (
-    <>
-      <Dialog
-        title={title}
-        onClose={close}
-        footer={
-          <>
-            <Button variant="outline" onClick={close}>
-              {t('common.cancel')}
-            </Button>
-            {secondary}
-            <Button
-              type="submit"
-              form={id}
-              theme={danger ? 'danger' : 'primary'}
-              loading={form.busy}
-              disabled={disabled || !may(form.action)}
-            >
-              {submit}
-            </Button>
-          </>
-        }
+    <Dialog
+      title={title}
+      dismiss="cancel"
+      busy={form.busy}
+      isChanged={isChanged}
+      onClose={onClose}
+      footer={
+        <>
+          {secondary}
+          <Button
+            type="submit"
+            form={id}
+            theme={danger ? 'danger' : 'primary'}
+            loading={form.busy}
+            disabled={disabled || !may(form.action)}
+          >
+            {submit}
+          </Button>
+        </>
+      }
+    >
+      <form
+        id={id}
+        className="stack"
+        noValidate
+        onSubmit={async (event) => {
+          if (await form.submit(event)) onClose()
+        }}
       >
-        <form
-          id={id}
-          className="stack"
-          noValidate
-          onSubmit={async (event) => {
-            if (await form.submit(event)) onClose()
-          }}
-        >
-          {children}
-          {!may(form.action) && <Alert theme="info" message={t('common.needs', { action: form.action })} />}
-          {form.error !== undefined && <Failure error={form.error} />}
-        </form>
-      </Dialog>
-      {question}
-    </>
+        {children}
+        {!may(form.action) && <Alert theme="info" message={t('common.needs', { action: form.action })} />}
+        {form.error !== undefined && <Failure error={form.error} />}
+      </form>
+    </Dialog>
   )
 }

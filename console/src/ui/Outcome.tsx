@@ -1,6 +1,6 @@
 // What came of a change that was accepted: it is done when its task is, and not before.
 
-import { useInstance, useRead, useTasks, useTaskSteps } from '../api/queries'
+import { type BegunTask, useInstance, useRead, useTasks, useTaskSteps } from '../api/queries'
 import type { EtcdTaskInfo } from '../api/types'
 import { format, useT } from '../i18n'
 import { Alert } from './Notice'
@@ -10,12 +10,12 @@ import { duration } from './Time'
 interface Props {
   /** The instance; absent where the change was of none. */
   id?: string
-  /** The task that was begun for it; absent where none had to be. */
-  task?: string
+  task?: BegunTask
 }
 
 export function Outcome({ id, task }: Props) {
   const t = useT()
+  if (task === null) return <Alert theme="info" role="status" message={t('outcome.accepted')} />
   if (!id || !task) return <Alert theme="success" role="status" message={t('outcome.applied')} />
   return <TaskOutcome key={task} id={id} task={task} />
 }

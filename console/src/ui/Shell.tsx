@@ -6,14 +6,14 @@ import { AllowedActions, useIdentity, usePermissions } from '../api/caller'
 import { useHasRegions } from '../api/features'
 import { leave } from '../api/leave'
 import { useLive } from '../api/live'
-import { useInstances, useRead } from '../api/queries'
-import { NetworkError } from '../api/reply'
+import { useRead } from '../api/queries'
 import { useSchema } from '../api/schema'
 import { setLanguage, useT } from '../i18n'
 import { setRegion, useSession } from '../session'
 import { setTheme, useTheme, type Theme } from '../theme'
 import { Select } from './Select'
 import { SignedInAs } from './SignedInAs'
+import { Stale } from './Stale'
 import { Waiting } from './States'
 import { Button } from './td'
 import { timeZone } from './Time'
@@ -102,7 +102,7 @@ export function Shell() {
           </Button>
         </div>
       </header>
-      <Away />
+      <Stale />
       <main id="main" className="page" tabIndex={-1}>
         {/* The identity decides which drafts the page starts with. */}
         <AllowedActions value={permissions.data?.Actions}>
@@ -132,17 +132,5 @@ export function RegionSelect({ region }: { region: string }) {
         void navigate({ to: '/instances' })
       }}
     />
-  )
-}
-
-/** Says that what is shown may be old. */
-function Away() {
-  const t = useT()
-  const { error } = useInstances()
-  if (!(error instanceof NetworkError)) return null
-  return (
-    <div className="banner" role="alert">
-      {t('error.away')}
-    </div>
   )
 }

@@ -90,6 +90,7 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => void }
       <Alert theme="error" role="alert" operation={again} message={
         <>
           <div>{t(error.isOutcomeUnknown ? 'error.unknownOutcome' : 'error.away')}</div>
+          {error.isTimeout && <div>{t('error.timeout')}</div>}
           {error.status !== undefined && <div>{t('error.foreignReply', { status: error.status })}</div>}
         </>
       } />

@@ -1,7 +1,7 @@
 // A form that sends one action: checked by the server's own schema while it is filled in.
 
 import { useState, type FormEvent } from 'react'
-import { useBegin } from '../api/queries'
+import { type BegunTask, useBegin } from '../api/queries'
 import { useSchema } from '../api/schema'
 import { validate, type Problem } from '../api/validate'
 
@@ -21,7 +21,7 @@ export interface Form {
 export function useForm(
   action: string,
   request: Record<string, unknown>,
-  onDone?: (answer: Record<string, unknown>, task: string | undefined) => void,
+  onDone?: (answer: Record<string, unknown>, task: BegunTask) => void,
 ): Form {
   const schema = useSchema().data
   const begin = useBegin()

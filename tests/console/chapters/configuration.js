@@ -28,6 +28,7 @@ chapter('an invalid edit is explained, and cancelling discards it', async ({ pag
   await dialog().getByRole('alert').waitFor();
   await isSound(page, 'the dialog of a setting');
   await dialog().getByRole('button', { name: 'Cancel' }).click();
+  await page.getByRole('button', { name: 'Discard' }).click();
   await edit.click();
   assert.equal(await dialog().getByLabel('History to keep').inputValue(), '1h');
   assert.ok(await dialog().getByRole('button', { name: 'Apply' }).isDisabled());

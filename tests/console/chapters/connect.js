@@ -84,6 +84,7 @@ chapter('removing a network warns, and the public address can be closed', async 
   await dialog().getByRole('textbox').fill('127.0.0.0/8');
   await dialog().getByText('will be disconnected immediately').waitFor();
   await page.keyboard.press('Escape');
+  await page.getByRole('button', { name: 'Discard' }).click();
   await networks().getByRole('button', { name: 'Close public address' }).click();
   await confirmByName();
   await networks().getByText('is closed').waitFor();

@@ -12,6 +12,9 @@ chapter('a user is made with a key pair, gets a policy by its group, and the tes
   await isSound(page, 'the dialog for a new user');
   await dialog().getByRole('button', { name: 'Create user' }).click();
   await page.getByText('It will not be shown again').waitFor();
+  await isSound(page, 'a new key pair');
+  await dialog().getByRole('button', { name: 'Close' }).click();
+  await page.getByRole('button', { name: 'Close anyway' }).click();
   await page.locator('[data-name=night] .disclose').click();
   await page.getByText('No policies').waitFor();
   await isSound(page, 'users');

@@ -16,6 +16,7 @@ export const configuration = {
   'configuration.turnOff': 'Turn off',
   'configuration.turnOn': 'Turn on',
   'configuration.unknown': 'Unknown',
+  'outcome.accepted': 'The change was accepted, but its task could not be read. Follow it on the Activity tab.',
   'outcome.applied': 'Change applied.',
   'outcome.started': 'The change is in progress. See the Activity tab for its steps.',
   'outcome.process': 'In progress: {step}. See the Activity tab for all steps.',

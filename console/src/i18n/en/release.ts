@@ -8,6 +8,7 @@ export const release = {
   'release.hint':
     'The members keep running without cetcd. You get a snapshot, the certificates, and systemd units or Kubernetes manifests.',
   'release.protected': 'Turn off deletion protection before you release this instance.',
+  'release.stopped': 'The download was stopped, and nothing has changed. You can start it again.',
   'release.saved': '{file} is saved, and I can unpack it',
   'release.start': 'Release instance',
   'release.title': 'Take out of cetcd',

@@ -80,6 +80,7 @@ export const snapshots = {
   'import.sameVersion': 'Same minor version as the file',
   'import.submit': 'Import',
   'import.progress': 'Uploaded {sent} of {total}',
+  'import.stopped': 'The upload was stopped. An incomplete file creates no instance. Choose Import to upload it again.',
   'import.proxy': 'A proxy must allow large PUT requests to `/import`.',
   'import.done': 'Imported {keys} keys ({size}) at revision {revision}. The instance is starting with etcd {version}.',
   'import.open': 'Open instance',

@@ -39,6 +39,7 @@ export const users = {
   'users.newKeyTitle': 'Create a key pair?',
   'users.newKeyHint': "The key pair has all of the user's permissions. Its secret key is shown only once.",
   'users.newKeySubmit': 'Create key pair',
+  'users.keyCreated': 'Key pair created',
   'users.secretOnce': 'Save the secret key now. It will not be shown again.',
   'users.enable': 'Enable',
   'users.disable': 'Disable',

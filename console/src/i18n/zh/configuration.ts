@@ -16,6 +16,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'configuration.turnOff': '关闭',
   'configuration.turnOn': '开启',
   'configuration.unknown': '未知',
+  'outcome.accepted': '变更已受理，但未能读取其任务。请在“活动”标签页中查看进度。',
   'outcome.applied': '变更已生效。',
   'outcome.started': '变更正在进行。可在“活动”页查看各个步骤。',
   'outcome.process': '进行中：{step}。“活动”页可查看全部步骤。',

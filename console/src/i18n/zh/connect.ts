@@ -67,6 +67,7 @@ export const connect: Record<keyof typeof en, string> = {
   'grant.later': '暂不开启。在我开启之前，该应用拥有全部权限。',
   'grant.bypass': 'etcd {version} 存在已知缺陷，用户可以绕过自己的权限限制。该缺陷已在 {fixed} 中修复。{advice}',
   'grant.acceptBypass': '接受此版本的风险',
+  'grant.partly': '操作只完成了一部分：角色已获得权限，但你还没有拿到证书。请再次提交以完成其余步骤。',
   'grant.password': 'root 的密码',
   'grant.passwordHint': '可选。留空时，root 沿用已有密码或获得一个随机密码，其证书仍然有效。',
   'grant.submit': '授权',

@@ -38,7 +38,7 @@ export const history: Record<keyof typeof en, string> = {
   'undo.preview': '预览',
   'undo.apply': '还原键',
   'undo.busy': '正在处理，请勿关闭此对话框。',
-  'undo.interrupted': '部分键可能已还原，可以放心重试。',
+  'undo.interrupted': '撤销未完成，部分键可能已被修改。可以放心地再次执行，以完成其余部分。',
   'undo.nothing': '此次撤销不会改变任何内容。',
   'undo.plan': '此次撤销将{steps}。',
   'plan.create.one': '找回 1 个已删除的键',

@@ -76,6 +76,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'import.sameVersion': '与文件相同的次版本',
   'import.submit': '导入',
   'import.progress': '已上传 {sent}，共 {total}',
+  'import.stopped': '上传已停止。不完整的文件不会创建实例。点击“导入”可重新上传。',
   'import.proxy': '代理必须允许发往 `/import` 的大型 PUT 请求。',
   'import.done': '已导入 {keys} 个键（{size}），修订版本为 {revision}。实例正在以 etcd {version} 启动。',
   'import.open': '打开实例',

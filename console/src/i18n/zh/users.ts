@@ -36,6 +36,7 @@ export const users: Record<keyof typeof english, string> = {
   'users.newKeyTitle': '新建密钥对？',
   'users.newKeyHint': '此密钥对拥有该用户的全部权限。SecretKey 只显示一次。',
   'users.newKeySubmit': '新建密钥对',
+  'users.keyCreated': '密钥对已创建',
   'users.secretOnce': '请立即保存 SecretKey，之后不再显示。',
   'users.enable': '启用',
   'users.disable': '禁用',

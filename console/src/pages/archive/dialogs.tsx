@@ -68,17 +68,12 @@ export function VerifyArchive({ id, onClose }: Props) {
   if (isStarted) return <Verification id={id} onClose={onClose} />
 
   const footer = (
-    <>
-      <Button variant="outline" onClick={onClose}>
-        {t('common.cancel')}
-      </Button>
-      <Button theme="primary" onClick={() => setStarted(true)}>
-        {t('archive.startVerify')}
-      </Button>
-    </>
+    <Button theme="primary" onClick={() => setStarted(true)}>
+      {t('archive.startVerify')}
+    </Button>
   )
   return (
-    <Dialog title={t('archive.verify')} footer={footer} onClose={onClose}>
+    <Dialog title={t('archive.verify')} dismiss="cancel" footer={footer} onClose={onClose}>
       <p>{t('archive.verifyHint')}</p>
     </Dialog>
   )

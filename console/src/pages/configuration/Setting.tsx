@@ -2,6 +2,7 @@
 
 import { createContext, type ReactNode, useContext, useId, useState } from 'react'
 import type { ResponseOf } from '../../api/client'
+import type { BegunTask } from '../../api/queries'
 import type { Etcd } from '../../api/types'
 import { useOpened } from '../../drafts'
 import { useT } from '../../i18n'
@@ -33,7 +34,7 @@ export function SettingGroup({ title, children }: { title: string; children: Rea
 interface Editing {
   title: string
   close: () => void
-  accept: (task: string | undefined) => void
+  accept: (task: BegunTask) => void
 }
 
 const EditingContext = createContext<Editing | undefined>(undefined)
@@ -59,7 +60,7 @@ export function Setting({ title, value, note, action, editor, needs, silent = fa
   const id = useId()
   const { InstanceId } = useShownInstance()
   const [open, setOpen] = useOpened(`setting ${title}`, false)
-  const [accepted, setAccepted] = useState<{ task: string | undefined }>()
+  const [accepted, setAccepted] = useState<{ task: BegunTask }>()
   const edit = () => {
     setAccepted(undefined)
     setOpen(true)

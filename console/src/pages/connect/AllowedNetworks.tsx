@@ -1,7 +1,7 @@
 // The networks that may use the public address.
 
 import { useState } from 'react'
-import { useBegin, type useInternet } from '../../api/queries'
+import { type BegunTask, useBegin, type useInternet } from '../../api/queries'
 import { useDraft, useOpened } from '../../drafts'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
@@ -22,7 +22,7 @@ export function AllowedNetworks({ id, internet }: { id: string; internet: Return
   const { Name: name } = useShownInstance()
   const begin = useBegin()
   const [asking, setAsking] = useOpened<'edit' | 'close' | undefined>('networks', undefined)
-  const [task, setTask] = useState<string>()
+  const [task, setTask] = useState<BegunTask>()
   if (!internet.data) return <Failure error={internet.error} retry={() => void internet.refetch()} />
   const { Enabled: enabled, Open: open, Reason: reason } = internet.data
   const allowed = internet.data.AllowedNetworks ?? []
@@ -47,7 +47,7 @@ export function AllowedNetworks({ id, internet }: { id: string; internet: Return
           message={<Prose text={reason ? t('networks.down', { reason }) : t('networks.opening')} />}
         />
       )}
-      {task && <Outcome id={id} task={task} />}
+      {task !== undefined && <Outcome id={id} task={task} />}
       <div className="inline">
         <Button
           needs="EnableEtcdInternet"
@@ -91,7 +91,7 @@ export function AllowedNetworks({ id, internet }: { id: string; internet: Return
 interface EditProps {
   id: string
   allowed: string[]
-  onBegun: (task: string | undefined) => void
+  onBegun: (task: BegunTask) => void
   onClose: () => void
 }
 

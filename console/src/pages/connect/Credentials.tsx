@@ -1,11 +1,12 @@
 // Downloads of the files that a TLS client needs.
 
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import { call } from '../../api/client'
 import { FILES } from '../../api/snippets'
 import type { EtcdCredential } from '../../api/types'
 import { useT } from '../../i18n'
 import { download } from '../../ui/Copy'
+import { Dialog } from '../../ui/Dialog'
 import { Alert } from '../../ui/Notice'
 import { Failure } from '../../ui/States'
 import { Button } from '../../ui/td'
@@ -51,9 +52,30 @@ export function Credentials({ id, hasCertificate }: { id: string; hasCertificate
   )
 }
 
-/** The files of a certificate that was just issued. */
-export function IssuedFiles({ credential }: { credential: EtcdCredential }) {
-  return <Files parts={PARTS} save={(part) => download(NAMES[part], credential[part] ?? '')} />
+interface IssuedProps {
+  title: string
+  credential: EtcdCredential
+  onClose: () => void
+  children: ReactNode
+}
+
+/** The files of a certificate that was just issued. Only the CA can be downloaded again later. */
+export function IssuedFiles({ title, credential, onClose, children }: IssuedProps) {
+  const t = useT()
+  const [saved, setSaved] = useState<Part[]>([])
+  const save = (part: Part) => {
+    download(NAMES[part], credential[part] ?? '')
+    setSaved([...saved, part])
+  }
+  return (
+    <Dialog title={title} hasSecret={!saved.includes('Key') || !saved.includes('Cert')} onClose={onClose}>
+      <div className="stack">
+        <Alert theme="warning" message={t('certificates.once')} />
+        <Files parts={PARTS} save={save} />
+        {children}
+      </div>
+    </Dialog>
+  )
 }
 
 interface FilesProps {

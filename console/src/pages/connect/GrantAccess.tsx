@@ -3,7 +3,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { type FormEvent, useId, useState } from 'react'
 import { ApiError, call, callNamed } from '../../api/client'
-import { useBegin, useChange, useRead } from '../../api/queries'
+import { type BegunTask, useBegin, useChange, useRead } from '../../api/queries'
 import type { EtcdCredential, EtcdPermissionBypass, EtcdRole, EtcdUser } from '../../api/types'
 import { useT } from '../../i18n'
 import { Dialog } from '../../ui/Dialog'
@@ -35,7 +35,7 @@ interface Granted {
   credential: EtcdCredential
   otherRoles: string[]
   /** The task that turns on authentication. */
-  task: string | undefined
+  task: BegunTask
 }
 
 async function accountsOf(InstanceId: string, signal: AbortSignal): Promise<Accounts> {
@@ -78,27 +78,23 @@ export function GrantAccess({ id, onClose }: Props) {
   const accounts = useQuery({ queryKey: ['accounts', id], queryFn: ({ signal }) => accountsOf(id, signal), gcTime: 0 })
   if (granted) {
     return (
-      <Dialog key="granted" title={t('grant.done')} onClose={onClose}>
-        <div className="stack">
-          <Alert theme="warning" message={t('certificates.once')} />
-          <IssuedFiles credential={granted.credential} />
-          {granted.otherRoles.length > 0 && (
-            <Alert theme="warning" message={t('grant.otherRoles', { roles: granted.otherRoles.join(', ') })} />
-          )}
-          {granted.task ? <Enabling id={id} task={granted.task} /> : <AuthWarning id={id} />}
-        </div>
-      </Dialog>
+      <IssuedFiles title={t('grant.done')} credential={granted.credential} onClose={onClose}>
+        {granted.otherRoles.length > 0 && (
+          <Alert theme="warning" message={t('grant.otherRoles', { roles: granted.otherRoles.join(', ') })} />
+        )}
+        {granted.task === undefined ? <AuthWarning id={id} /> : <Enabling id={id} task={granted.task} />}
+      </IssuedFiles>
     )
   }
   if (accounts.data) return <GrantForm id={id} accounts={accounts.data} onGranted={setGranted} onClose={onClose} />
   return (
-    <Dialog key="loading" title={t('grant.title')} onClose={onClose}>
+    <Dialog title={t('grant.title')} onClose={onClose}>
       {accounts.error ? <Failure error={accounts.error} retry={() => void accounts.refetch()} /> : <Waiting />}
     </Dialog>
   )
 }
 
-function Enabling({ id, task }: { id: string; task: string }) {
+function Enabling({ id, task }: { id: string; task: BegunTask }) {
   const t = useT()
   return (
     <>
@@ -132,6 +128,7 @@ function GrantForm({
   const enables = authChoice === 'now'
   const [busy, setBusy] = useState(false)
   const [error, setError] = useState<unknown>()
+  const [isPartlyDone, setPartlyDone] = useState(false)
   const bind = (field: keyof typeof typed) => ({
     value: typed[field],
     onChange: (text: string) => setTyped({ ...typed, [field]: text }),
@@ -159,6 +156,7 @@ function GrantForm({
       const hasRoot = users.some((user) => user.Name === 'root')
       const enable = enables && !isAuthOn ? await enabling(id, typed.password, hasRoot) : undefined
       await callNamed('SetEtcdRole', role)
+      setPartlyDone(true)
       await callNamed('SetEtcdUser', { ...named, Roles: [...otherRoles, name] })
       const task = enable && (await begin('ModifyEtcdAttribute', enable, id)).task
       const { Credential } = await change('IssueEtcdCertificate', issue)
@@ -171,17 +169,12 @@ function GrantForm({
   }
 
   const footer = (
-    <>
-      <Button variant="outline" onClick={onClose}>
-        {t('common.cancel')}
-      </Button>
-      <Button type="submit" form={form} theme="primary" loading={busy} disabled={!isComplete}>
-        {t('grant.submit')}
-      </Button>
-    </>
+    <Button type="submit" form={form} theme="primary" loading={busy} disabled={!isComplete}>
+      {t('grant.submit')}
+    </Button>
   )
   return (
-    <Dialog title={t('grant.title')} onClose={onClose} footer={footer}>
+    <Dialog title={t('grant.title')} dismiss="cancel" busy={busy} onClose={onClose} footer={footer}>
       <form id={form} className="stack" noValidate onSubmit={(event) => void submit(event)}>
         <Field label={t('grant.name')} hint={t('grant.nameHint')} required>
           {(control) => <Input {...control} {...bind('name')} autoComplete="off" autoFocus />}
@@ -230,6 +223,7 @@ function GrantForm({
           </>
         )}
         {error !== undefined && <Failure error={error} />}
+        {error !== undefined && isPartlyDone && <Alert theme="warning" role="alert" message={t('grant.partly')} />}
       </form>
     </Dialog>
   )

@@ -5,7 +5,6 @@ import { CALM, useChange, useRead } from '../../api/queries'
 import type { EtcdCertificate, EtcdCredential } from '../../api/types'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
-import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input } from '../../ui/Input'
@@ -51,13 +50,9 @@ export function IssuedCertificates({ id }: { id: string }) {
       {granting && <GrantAccess id={id} onClose={() => setGranting(false)} />}
       {issuing && <Issue id={id} onIssued={setCredential} onClose={() => setIssuing(false)} />}
       {credential && (
-        <Dialog title={t('certificates.issued')} onClose={() => setCredential(undefined)}>
-          <div className="stack">
-            <Alert theme="warning" message={t('certificates.once')} />
-            <IssuedFiles credential={credential} />
-            <AuthWarning id={id} />
-          </div>
-        </Dialog>
+        <IssuedFiles title={t('certificates.issued')} credential={credential} onClose={() => setCredential(undefined)}>
+          <AuthWarning id={id} />
+        </IssuedFiles>
       )}
       {revoking && <Revoke id={id} certificate={revoking} onClose={() => setRevoking(undefined)} />}
     </section>

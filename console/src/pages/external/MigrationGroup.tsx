@@ -129,7 +129,14 @@ function EndEditor({ action, hint, force, submit }: { action: string; hint: stri
           )}
           <Field label={t('confirm.type', { name: Name })}>
             {(control) => (
-              <Input {...control} value={typed} onChange={setTyped} autoComplete="off" spellCheck={false} />
+              <Input
+                {...control}
+                value={typed}
+                onChange={setTyped}
+                autoComplete="off"
+                spellCheck={false}
+                data-confirmation
+              />
             )}
           </Field>
           <Checkbox checked={isForced} onChange={setForced}>

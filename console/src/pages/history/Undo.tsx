@@ -1,7 +1,7 @@
 // Puts keys back as they were, after a preview.
 
-import { useQueryClient } from '@tanstack/react-query'
-import { type ReactNode, useEffect, useState } from 'react'
+import { type ReactNode, useEffect, useRef, useState } from 'react'
+import { useRefresh } from '../../api/queries'
 import { useMounted } from '../../api/repeat'
 import type {
   DescribeEtcdUndoRequest,
@@ -42,20 +42,24 @@ const FINAL = ['lease-gone', 'changed', 'too-large', 'excluded']
 
 /** The state of one preview and its undo. */
 function useUndo() {
-  const queries = useQueryClient()
+  const refresh = useRefresh()
   const isMounted = useMounted()
   const [previewed, setPreviewed] = useState<Preview>()
   const [applied, setApplied] = useState<Applied>()
   const [busy, setBusy] = useState(false)
   const [progress, setProgress] = useState<EtcdReadProgress>()
   const [error, setError] = useState<unknown>()
+  const [isWriting, setWriting] = useState(false)
+  const isStopping = useRef(false)
   async function run<T>(batches: AsyncGenerator<T>, show: (totals: T) => void) {
+    isStopping.current = false
     setBusy(true)
     setError(undefined)
     try {
       for await (const totals of batches) {
         if (!isMounted.current) break
         show(totals)
+        if (isStopping.current) break
       }
     } catch (failure) {
       setError(failure)
@@ -72,10 +76,15 @@ function useUndo() {
     void run(preview({ ...request, Order: 'dependencies' }, setProgress), setPreviewed)
   }
   const putBack = async () => {
+    setWriting(true)
     if (previewed) await run(apply(previewed), setApplied)
-    await queries.invalidateQueries()
+    setWriting(false)
+    void refresh()
   }
-  return { previewed, applied, busy, progress, error, reset, show, putBack }
+  const stop = () => {
+    isStopping.current = true
+  }
+  return { previewed, applied, busy, progress, error, reset, show, putBack, stop: isWriting ? stop : undefined }
 }
 
 type State = ReturnType<typeof useUndo>
@@ -203,12 +212,11 @@ function Frame({ title, undo, request, note, writable, onClose, children }: Fram
     <Dialog
       wide
       title={title}
+      isChanged={applied ? false : undefined}
+      onStop={undo.stop}
       onClose={onClose}
       footer={
         <>
-          <Button variant="outline" onClick={onClose}>
-            {t('common.close')}
-          </Button>
           {applied?.isComplete && applied.count > 0 && (
             <Button variant="outline" onClick={reverse}>
               {t('undo.reverse')}
@@ -230,7 +238,9 @@ function Frame({ title, undo, request, note, writable, onClose, children }: Fram
         {busy && <p role="status">{t('undo.busy')}</p>}
         {undo.progress && <ReadProgress progress={undo.progress} />}
         {error !== undefined && <Failure error={error} />}
-        {error !== undefined && canApply && <p>{t('undo.interrupted')}</p>}
+        {(error !== undefined || applied) && canApply && (
+          <Alert theme="warning" role="alert" message={t('undo.interrupted')} />
+        )}
         {totals && (
           <Alert
             role="status"

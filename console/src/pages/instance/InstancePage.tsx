@@ -70,7 +70,7 @@ function Instance({ id, hasPermissions }: { id: string; hasPermissions: boolean 
       </div>
       {instance.error && <Failure error={instance.error} retry={() => void instance.refetch()} />}
       <div className="headline" aria-live="polite">
-        {health?.Trouble && <Banner summary={health} />}
+        <Banner key={id} summary={health} />
         {shown.Status === 'hibernated' && <Hibernated />}
         <MigrationNotice />
         <RestoreWarnings id={id} />

@@ -2,7 +2,7 @@
 
 import { useMutation } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
-import { useState } from 'react'
+import { useEffect, useRef, useState } from 'react'
 import { useChange } from '../../api/queries'
 import { prepareRelease } from '../../api/release'
 import { useT } from '../../i18n'
@@ -45,14 +45,18 @@ function ReleaseDialog({ onClose }: { onClose: () => void }) {
   // A page cannot see whether the browser has finished saving a download, so the user has to confirm that.
   const [isSaved, setSaved] = useState(false)
   const file = `${InstanceId}-release.tar`
+  const running = useRef<AbortController>(undefined)
+  useEffect(() => () => running.current?.abort(), [])
   const prepare = useMutation({
     mutationFn: async () => {
       setSaved(false)
-      const { archive, checksum } = await prepareRelease(InstanceId)
+      running.current = new AbortController()
+      const { archive, checksum } = await prepareRelease(InstanceId, running.current.signal)
       download(file, archive)
       return checksum
     },
   })
+  const isStopped = running.current?.signal.aborted
   return (
     <Confirm
       title={t('release.dialog', { name: Name })}
@@ -60,6 +64,7 @@ function ReleaseDialog({ onClose }: { onClose: () => void }) {
       action={t('release.start')}
       danger
       disabled={!prepare.isSuccess || !isSaved}
+      onStop={prepare.isPending ? () => running.current?.abort() : undefined}
       onClose={onClose}
       onConfirm={async () => {
         await change('ReleaseEtcdInstance', { InstanceId, Checksum: prepare.data })
@@ -73,7 +78,8 @@ function ReleaseDialog({ onClose }: { onClose: () => void }) {
           {t('release.download')}
         </Button>
       </div>
-      {prepare.isError && <Failure error={prepare.error} />}
+      {prepare.isError && !isStopped && <Failure error={prepare.error} />}
+      {prepare.isError && isStopped && <Alert theme="info" role="status" message={t('release.stopped')} />}
       {prepare.isSuccess && (
         <Checkbox checked={isSaved} onChange={setSaved}>
           {t('release.saved', { file })}

@@ -1,9 +1,9 @@
 // The dialogs that delete, export and import a folder of keys.
 
-import { useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useEffect, useRef, useState } from 'react'
 import { call } from '../../api/client'
-import { useChange } from '../../api/queries'
+import { useChange, useRefresh } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { download } from '../../ui/Copy'
@@ -103,16 +103,12 @@ export function ExportFolder({ prefix, onClose }: Props) {
   return (
     <Dialog
       title={t('folder.exportTitle')}
+      dismiss="cancel"
       onClose={onClose}
       footer={
-        <>
-          <Button variant="outline" onClick={onClose}>
-            {t('common.cancel')}
-          </Button>
-          <Button theme="primary" disabled={!data} onClick={save}>
-            {t('folder.download')}
-          </Button>
-        </>
+        <Button theme="primary" disabled={!data} onClick={save}>
+          {t('folder.download')}
+        </Button>
       }
     >
       <div className="stack">
@@ -131,7 +127,7 @@ export function ExportFolder({ prefix, onClose }: Props) {
 
 export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
   const t = useT()
-  const queries = useQueryClient()
+  const refresh = useRefresh()
   const { InstanceId: id } = useShownInstance()
   const running = useRef<AbortController>(undefined)
   useEffect(() => () => running.current?.abort(), [])
@@ -163,8 +159,16 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
         else setSteps((all) => all?.map((one) => (one === step ? { ...one, verdict: 'changed' } : one)))
       }
     })
-    await queries.invalidateQueries()
+    void refresh()
   }
+  const isInterrupted = error !== undefined && written !== undefined
+  const isStopped = error !== undefined && error === running.current?.signal.reason
+  // The keys are compared again, because a write without a reply may have been made.
+  const previewRest = () =>
+    run(async (signal) => {
+      setSteps(await compare(id, steps ?? [], signal))
+      setWritten(undefined)
+    })
   const count = (verdict: Step['verdict']) => steps?.filter((step) => step.verdict === verdict).length ?? 0
   const skipped = steps?.filter((step) => !isWrite(step) && step.verdict !== 'unchanged') ?? []
   const rows = [...skipped, ...writes]
@@ -178,12 +182,15 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
     <Dialog
       wide
       title={t('folder.importTitle')}
+      isChanged={written === undefined && writes.length > 0}
+      onStop={busy && written !== undefined ? () => running.current?.abort() : undefined}
       onClose={onClose}
       footer={
-        <>
-          <Button variant="outline" onClick={onClose}>
-            {t('common.close')}
+        isInterrupted ? (
+          <Button key="rest" theme="primary" onClick={previewRest}>
+            {t('folder.rest')}
           </Button>
+        ) : (
           <Button
             theme="primary"
             loading={busy}
@@ -192,7 +199,7 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
           >
             {t('folder.write')}
           </Button>
-        </>
+        )
       }
     >
       <div className="stack">
@@ -210,8 +217,8 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
             />
           )}
         </Field>
-        {error !== undefined && <Problem error={error} />}
-        {error !== undefined && written !== undefined && <p>{t('folder.interrupted')}</p>}
+        {error !== undefined && !isStopped && <Problem error={error} />}
+        {isInterrupted && <Alert theme="warning" role="alert" message={t('folder.interrupted')} />}
         {steps && (
           <Alert
             role="status"

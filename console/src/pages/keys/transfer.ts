@@ -2,6 +2,7 @@
 
 import { type ActionName, ApiError, call, type RequestOf, type ResponseOf } from '../../api/client'
 import { pause } from '../../api/repeat'
+import { CHANGES } from '../../api/services.gen'
 import type { EtcdKey } from '../../api/types'
 import { given } from '../../ui/useForm'
 import { contentOf, Refusal, type Stored } from './file'
@@ -32,7 +33,8 @@ async function patiently<A extends ActionName>(
   for (;;) {
     signal.throwIfAborted()
     try {
-      return await call(action, request, signal)
+      // A write that was sent is awaited, so that its outcome is known.
+      return await call(action, request, CHANGES.has(action) ? undefined : signal)
     } catch (error) {
       if (!(error instanceof ApiError && error.code.startsWith('RequestLimitExceeded'))) throw error
       await pause()

@@ -41,49 +41,61 @@ const ACTIONS: Record<Change['kind'], ActionName> = {
 
 const DESTRUCTIVE: Change['kind'][] = ['recover', 'delete', 'acceptLoss']
 
-export function Banner({ summary }: { summary: EtcdHealthSummary }) {
+/** `summary` is undefined while it cannot be read. */
+export function Banner({ summary }: { summary: EtcdHealthSummary | undefined }) {
   const t = useT()
-  const fix = fixFor(summary.NextStep)
+  const [opened, setOpened] = useState<Change>()
+  const fix = summary?.Trouble ? fixFor(summary.NextStep) : undefined
+  // The dialog closes when the server stops suggesting its step, but not when a refresh fails. The command alone may
+  // change because of the dialog: its look at the storage can find a gap.
+  if (opened && summary && JSON.stringify(opened) !== JSON.stringify(fix)) setOpened(undefined)
   return (
-    <Trouble summary={summary}>
-      {fix?.kind === 'view' && (
-        <Link
-          to={VIEWS[fix.view]}
-          params={{ id: summary.InstanceId }}
-          activeOptions={{ exact: true, includeSearch: false }}
-          className="button-link"
-        >
-          {t(`fix.view.${fix.view}`)}
-        </Link>
+    <>
+      {summary?.Trouble && (
+        <Trouble summary={summary}>
+          {fix?.kind === 'view' && (
+            <Link
+              to={VIEWS[fix.view]}
+              params={{ id: summary.InstanceId }}
+              activeOptions={{ exact: true, includeSearch: false }}
+              className="button-link"
+            >
+              {t(`fix.view.${fix.view}`)}
+            </Link>
+          )}
+          {fix && fix.kind !== 'view' && <ChangeButton change={fix} onClick={() => setOpened(fix)} />}
+        </Trouble>
       )}
-      {/* The key closes an open dialog when the server stops suggesting its step. The command alone may change
-          because of the dialog: its look at the storage can find a gap. */}
-      {fix && fix.kind !== 'view' && <ChangeButton key={JSON.stringify(fix)} change={fix} />}
-    </Trouble>
+      {opened && <FixDialog change={opened} onClose={() => setOpened(undefined)} />}
+    </>
   )
 }
 
 /** Explains why nothing runs, and offers to wake the instance. */
 export function Hibernated() {
   const t = useT()
-  return <Alert theme="info" message={t('hibernate.banner')} operation={<ChangeButton change={{ kind: 'wake' }} />} />
-}
-
-function ChangeButton({ change }: { change: Change }) {
-  const t = useT()
-  const [asking, setAsking] = useState(false)
-  const isDestructive = change.kind === 'restore' ? change.into === 'place' : DESTRUCTIVE.includes(change.kind)
+  const [isAsking, setAsking] = useState(false)
+  const wake = { kind: 'wake' } as const
+  const button = <ChangeButton change={wake} onClick={() => setAsking(true)} />
   return (
     <>
-      <Button
-        needs={ACTIONS[change.kind]}
-        theme={isDestructive ? 'danger' : 'primary'}
-        variant={isDestructive ? 'outline' : 'base'}
-        onClick={() => setAsking(true)}
-      >
-        {t(`fix.action.${change.kind}`)}
-      </Button>
-      {asking && <FixDialog change={change} onClose={() => setAsking(false)} />}
+      <Alert theme="info" message={t('hibernate.banner')} operation={button} />
+      {isAsking && <FixDialog change={wake} onClose={() => setAsking(false)} />}
     </>
+  )
+}
+
+function ChangeButton({ change, onClick }: { change: Change; onClick: () => void }) {
+  const t = useT()
+  const isDestructive = change.kind === 'restore' ? change.into === 'place' : DESTRUCTIVE.includes(change.kind)
+  return (
+    <Button
+      needs={ACTIONS[change.kind]}
+      theme={isDestructive ? 'danger' : 'primary'}
+      variant={isDestructive ? 'outline' : 'base'}
+      onClick={onClick}
+    >
+      {t(`fix.action.${change.kind}`)}
+    </Button>
   )
 }

@@ -1,9 +1,8 @@
 // Creates an instance from a snapshot file of another etcd cluster.
 
-import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { type FormEvent, useEffect, useId, useRef, useState } from 'react'
-import { useRead } from '../../api/queries'
+import { useRead, useRefresh } from '../../api/queries'
 import { NetworkError } from '../../api/reply'
 import { useSubnets, vpcsOf } from '../../api/subnets'
 import type { EtcdImport, ImportEtcdSnapshotResponse } from '../../api/types'
@@ -26,7 +25,7 @@ const SIZES = ['1', '3', '5', '7', '9'].map((size) => ({ value: size, label: siz
 export function ImportSnapshot({ onClose }: { onClose: () => void }) {
   const t = useT()
   const id = useId()
-  const queries = useQueryClient()
+  const refresh = useRefresh()
   const versions = useRead('DescribeEtcdAvailableVersions', {}, { staleTime: 60_000 }).data?.Versions ?? []
   const vpcs = vpcsOf(useSubnets())
   const [file, setFile] = useState<File>()
@@ -40,6 +39,9 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
   const upload = useRef<AbortController>(null)
   useEffect(() => () => upload.current?.abort(), [])
   const busy = sent !== undefined
+  // Once the server has the whole file, it creates the instance even if the browser hangs up.
+  const canStop = busy && sent < (file?.size ?? 0)
+  const isStopped = error !== undefined && error === upload.current?.signal.reason
 
   const submit = async (event: FormEvent) => {
     event.preventDefault()
@@ -50,7 +52,7 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
     try {
       const target = { Name: name.trim(), Size: Number(size), ...given({ EtcdVersion: version, VpcId: vpc }) }
       setResult(await importSnapshot(file, target, setSent, upload.current.signal))
-      await queries.invalidateQueries()
+      void refresh()
     } catch (failure) {
       setError(failure)
     } finally {
@@ -64,17 +66,14 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
   return (
     <Dialog
       title={t('import.title')}
-      // A stray click beside the dialog must not cancel a long upload.
-      onClose={() => busy || onClose()}
+      dismiss="cancel"
+      busy={busy}
+      onStop={canStop ? () => upload.current?.abort() : undefined}
+      onClose={onClose}
       footer={
-        <>
-          <Button variant="outline" onClick={onClose}>
-            {t('common.cancel')}
-          </Button>
-          <Button type="submit" form={id} theme="primary" loading={busy} disabled={!file || !name.trim()}>
-            {t('import.submit')}
-          </Button>
-        </>
+        <Button type="submit" form={id} theme="primary" loading={busy} disabled={!file || !name.trim()}>
+          {t('import.submit')}
+        </Button>
       }
     >
       <form id={id} className="stack" noValidate onSubmit={submit}>
@@ -123,7 +122,8 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
             {(control) => <progress id={control.id} value={sent} max={file.size} />}
           </Field>
         )}
-        {error !== undefined && <Failure error={error} />}
+        {isStopped && <Alert theme="info" role="status" message={t('import.stopped')} />}
+        {error !== undefined && !isStopped && <Failure error={error} />}
         {error instanceof NetworkError && error.isOutcomeUnknown && error.status !== undefined && (
           <Alert theme="info" message={<Prose text={t('import.proxy')} />} />
         )}

@@ -6,6 +6,7 @@ import type { AccessKey, AccessKeyDetail } from '../../api/types'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Copyable } from '../../ui/Copy'
+import { Dialog } from '../../ui/Dialog'
 import { Alert } from '../../ui/Notice'
 import { Failure, Waiting } from '../../ui/States'
 import { Table } from '../../ui/Table'
@@ -55,7 +56,7 @@ export function KeyPairs({ uin }: { uin?: number }) {
           {t('users.newKey')}
         </Button>
       </div>
-      {made && <NewKey id={made.AccessKeyId} secret={made.SecretAccessKey} />}
+      {made && <NewKey id={made.AccessKeyId} secret={made.SecretAccessKey} onClose={() => setMade(undefined)} />}
       {creating && (
         <Confirm title={t('users.newKeyTitle')} action={t('users.newKeySubmit')} onClose={() => setCreating(false)} onConfirm={create}>
           <p>{t('users.newKeyHint')}</p>
@@ -90,26 +91,22 @@ export function KeyPairs({ uin }: { uin?: number }) {
 }
 
 /** Both halves of a key pair, the secret one for the only time. */
-export function NewKey({ id, secret }: { id: string; secret: string }) {
+export function NewKey({ id, secret, onClose }: { id: string; secret: string; onClose: () => void }) {
   const t = useT()
+  const [isCopied, setCopied] = useState(false)
   return (
-    <Alert
-      theme="success"
-      role="status"
-      message={
-        <dl className="facts">
-          <dt>SecretId</dt>
-          <dd>
-            <Copyable text={id} />
-          </dd>
-          <dt>SecretKey</dt>
-          <dd>
-            <Copyable text={secret} />
-          </dd>
-          <dt />
-          <dd>{t('users.secretOnce')}</dd>
-        </dl>
-      }
-    />
+    <Dialog title={t('users.keyCreated')} hasSecret={!isCopied} onClose={onClose}>
+      <Alert theme="warning" message={t('users.secretOnce')} />
+      <dl className="facts">
+        <dt>SecretId</dt>
+        <dd className="wrap">
+          <Copyable text={id} />
+        </dd>
+        <dt>SecretKey</dt>
+        <dd className="wrap">
+          <Copyable text={secret} onCopied={() => setCopied(true)} />
+        </dd>
+      </dl>
+    </Dialog>
   )
 }

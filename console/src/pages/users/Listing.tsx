@@ -33,7 +33,9 @@ export function Listing<Row>({ title, query, rows, name, columns, details, none,
   const { isOpen, disclose } = useDisclosure()
   const [going, setGoing] = useState<Row>()
   if (query.isPending) return <Waiting />
-  if (query.error) return <Failure error={query.error} retry={() => void query.refetch()} />
+  const failure = query.error && <Failure error={query.error} retry={() => void query.refetch()} />
+  // The rows stay after a failed refresh, because they may have a dialog open.
+  if (failure && rows.length === 0) return failure
   const button = create && (
     <Button needs={create.action} theme="primary" onClick={create.open}>
       {create.label}
@@ -48,6 +50,7 @@ export function Listing<Row>({ title, query, rows, name, columns, details, none,
   }
   return (
     <div className="stack">
+      {failure}
       <div>{button}</div>
       <Scrolling label={title}>
         <Table

@@ -93,7 +93,7 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
       title={title}
       form={form}
       submit={t(policy ? 'form.apply' : 'policy.create')}
-      isChanged={text !== document}
+      isChanged={text !== document || name !== (policy?.PolicyName ?? '')}
       onClose={onClose}
     >
       {!policy && (

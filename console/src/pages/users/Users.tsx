@@ -20,7 +20,7 @@ export function Users() {
   const [deleted, setDeleted] = useState<Deleted>()
   return (
     <div className="stack">
-      {made && <NewKey {...made} />}
+      {made && <NewKey {...made} onClose={() => setMade(undefined)} />}
       {deleted && <Remaining deleted={deleted} />}
       <Listing<SubAccountInfo>
         title={t('users.users')}
