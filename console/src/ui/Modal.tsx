@@ -12,6 +12,9 @@ interface Props {
   children: ReactNode
 }
 
+/** In the order of the page, in which a question follows its dialog. */
+const openDialogs = () => [...document.querySelectorAll<HTMLDialogElement>('dialog[open]')]
+
 export function Modal({ title, onDismiss, onInput, footer, wide = false, children }: Props) {
   const element = useRef<HTMLDialogElement>(null)
   const heading = useId()
@@ -20,8 +23,7 @@ export function Modal({ title, onDismiss, onInput, footer, wide = false, childre
   // the focus leaves the dialog when the focused button is disabled.
   const onKeyDown = useEffectEvent((event: KeyboardEvent) => {
     if (event.key !== 'Escape' || event.isComposing) return
-    const topmost = [...document.querySelectorAll('dialog[open]')].at(-1)
-    if (topmost !== element.current) return
+    if (openDialogs().at(-1) !== element.current) return
 
     event.preventDefault()
     event.stopImmediatePropagation()
@@ -35,8 +37,9 @@ export function Modal({ title, onDismiss, onInput, footer, wide = false, childre
     document.addEventListener('keydown', listener)
     return () => {
       document.removeEventListener('keydown', listener)
-      // The focus goes back only if the dialog is closed before it leaves the page.
-      dialog?.close()
+      // The focus goes back only if the dialog is closed before it leaves the page, and after its question.
+      const open = openDialogs()
+      if (dialog?.open) for (const one of open.slice(open.indexOf(dialog)).reverse()) one.close()
     }
   }, [])
 

@@ -77,7 +77,7 @@ chapter('a page whose server goes away says that clusters go on, and an open pag
   await page.getByRole('link', { name: NAME }).waitFor();
   const away = page.getByText('Clusters keep serving');
   await page.route(`${ORIGIN}/`, (route) => route.abort());
-  await away.and(page.locator('.banner')).waitFor(); // a failed request in the page may show the same text
+  await page.locator('.banner').locator(away).waitFor(); // a failed request in the page may show the same text
   await page.unroute(`${ORIGIN}/`);
   await away.first().waitFor({ state: 'hidden' });
 

@@ -72,7 +72,8 @@ export const connect = {
   'grant.bypass':
     'etcd {version} has a known bug that lets users bypass their permissions. It is fixed in {fixed}. {advice}',
   'grant.acceptBypass': 'Accept the risk of this version',
-  'grant.partly': 'This stopped half-way: the role has its permissions, but you have no certificate yet. Choose Grant access again to do the rest.',
+  'grant.partly':
+    'This stopped half-way: the role has its permissions, but you have no certificate yet. Choose Grant access again to do the rest.',
   'grant.password': 'Password for root',
   'grant.passwordHint':
     'Optional. Without one, root keeps its password or gets a random one. Its certificate keeps working.',

@@ -37,7 +37,8 @@ export const history = {
   'undo.preview': 'Preview',
   'undo.apply': 'Put keys back',
   'undo.busy': 'Working. Keep this dialog open.',
-  'undo.interrupted': 'The undo is incomplete, and some keys may have been changed. It is safe to apply it again for the rest.',
+  'undo.interrupted':
+    'The undo is incomplete, and some keys may have been changed. It is safe to apply it again for the rest.',
   'undo.nothing': 'This undo would change nothing.',
   'undo.plan': 'This undo will {steps}.',
   'plan.create.one': 'bring back 1 deleted key',
