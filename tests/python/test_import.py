@@ -307,3 +307,21 @@ def test_any_replica_takes_the_upload(source, version, tmp_path):
         wait_until_running(Sdk(asked), result["InstanceId"])
         expect_same_keys(Sdk(asked), result, source.keys, tmp_path)
         delete(Sdk(asked), result)
+
+
+@pytest.mark.variant
+def test_the_password_can_precede_the_snapshot_on_standard_input(own_server, version, source, tmp_path):
+    both = tmp_path / "input"
+    both.write_bytes(b"two words\n" + source.snapshot.read_bytes())
+    words = ["import", "-", "--new", "piped", "--size", "1", "--client-auth", "password", "--no-tls", "--password-stdin"]
+    with both.open("rb") as stdin:
+        done = subprocess.run(
+            [BINARY, *words], stdin=stdin, capture_output=True, text=True, timeout=120, check=False, env=environment_of(own_server)
+        )
+    assert done.returncode == 0, done.stderr
+
+    endpoint = wait_until_running(Sdk(own_server), done.stdout.strip())["Endpoint"]
+    assert keys_of(version, endpoint, None, "--user=root:two words")[1]
+    assert "--client-auth password" in cetcd(
+        own_server, "import", "-", "--new", "open", "--client-auth", "none", "--password-stdin", code=1
+    )

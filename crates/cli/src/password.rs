@@ -3,7 +3,13 @@
 //! A byte-order mark and the line ending belong to the file, and are removed. Nothing else is: a new password with
 //! stray spaces or invisible characters is refused, because its owner may or may not mean them.
 
-use std::{env, io, sync::OnceLock};
+use std::{
+    env,
+    fs::File,
+    io::{self, Read},
+    os::fd::AsFd,
+    sync::OnceLock,
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_text::{describe_confusable, is_invisible, limits, trim};
@@ -32,7 +38,23 @@ pub fn new_from_stdin(ui: &Ui) -> Result<SecretString> {
 
 /// Reads an existing password from the first line of standard input. It may contain any character.
 pub fn existing_from_stdin() -> Result<String> {
-    let text = cetcd_text::read_line_from(io::stdin(), "standard input", limits::SECRET)?;
+    existing_from(io::stdin())
+}
+
+/// Like [`existing_from_stdin`], but leaves everything after the first line unread.
+pub fn existing_from_first_line() -> Result<String> {
+    // `io::stdin` has a buffer, which would swallow the start of what follows.
+    let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?).take(limits::SECRET + 1);
+    let mut line = Vec::new();
+    let mut byte = [0];
+    while byte != *b"\n" && input.read(&mut byte).context("cannot read standard input")? == 1 {
+        line.push(byte[0]);
+    }
+    existing_from(line.as_slice())
+}
+
+fn existing_from(input: impl Read) -> Result<String> {
+    let text = cetcd_text::read_line_from(input, "standard input", limits::SECRET)?;
     let password = text.lines().next().filter(|line| !line.is_empty());
     Ok(password.context("standard input contains no password on its first line")?.to_owned())
 }

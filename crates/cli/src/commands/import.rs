@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{actions::ImportEtcdSnapshotRequest, structures::EtcdRestoreTarget, values::ClientAuth};
 use cetcd_etcd::snapshot_file::{DirectoryTarReader, find_database_in};
@@ -32,6 +32,7 @@ const CHUNK_BYTES: u64 = 512 << 10;
 /// Create an instance from a snapshot or data directory of another etcd cluster
 #[derive(Debug, clap::Args)]
 #[command(add = Examples(&[("Create an instance from a snapshot of etcdctl", "import snapshot.db --new shop")]))]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Import {
     /// A snapshot, a copy of member/snap/db, a data directory, or a gzip, zlib, zstd, xz, zip or tar file of one. Use - for standard input
     file: PathBuf,
@@ -61,6 +62,10 @@ pub struct Import {
     /// certificate cannot be changed later [default: certificate]
     #[arg(long, value_name = "KIND", value_parser = ["certificate", "password", "none"])]
     client_auth: Option<String>,
+    /// With --client-auth password: read root's password from the first line of standard input instead of
+    /// CETCD_ROOT_PASSWORD. If the file is -, it follows that line
+    #[arg(long, requires = "client_auth")]
+    password_stdin: bool,
     /// Serve plain HTTP. Data and passwords then cross the network unencrypted. This cannot be changed later
     #[arg(long, requires = "client_auth")]
     no_tls: bool,
@@ -134,8 +139,17 @@ fn member_dir_of(database: &Path) -> Option<&Path> {
 /// Uploads the file, and waits until the instance runs.
 pub fn run(global: &Global, import: &Import) -> Result<()> {
     let ui = &global.ui;
+    let client_auth: Option<ClientAuth> = serde_json::from_value(import.client_auth.clone().into())?;
+    let needs_password = client_auth == Some(ClientAuth::Password);
+    ensure!(needs_password || !import.password_stdin, "--password-stdin needs --client-auth password");
+    let given_password = import.password_stdin.then(password::existing_from_first_line).transpose()?;
+
     let unreadable = || format!("cannot import {}", import.file.display());
     let mut source = UploadSource::open(&import.file).with_context(unreadable)?;
+    if import.password_stdin && import.file == Path::new("-") {
+        // The length of a redirected file includes the password.
+        source.opened = None;
+    }
     let start = source.read(FILE_START_BYTES).with_context(unreadable)?;
     // A pipe that has already ended has a known size too.
     let file_size = source.size().or((source.read_bytes < FILE_START_BYTES).then_some(source.read_bytes));
@@ -156,13 +170,12 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     if client.is_dry_run() {
         import.options.warn_without_effect(ui, !import.no_tls);
     }
-    let client_auth: Option<ClientAuth> = serde_json::from_value(import.client_auth.clone().into())?;
     let request = ImportEtcdSnapshotRequest {
         new_instance,
         file_size,
         file_start: Some(STANDARD.encode(&start)),
         client_auth,
-        root_password: (client_auth == Some(ClientAuth::Password)).then(root_password).transpose()?,
+        root_password: needs_password.then(|| given_password.map_or_else(root_password, Ok)).transpose()?,
         https: import.no_tls.then_some(false),
         accept_loss: import.accept_loss.then_some(true),
     };
@@ -215,8 +228,10 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
 /// Reads root's password from its variable. It may be the source's password, so it may contain any character.
 fn root_password() -> Result<String> {
     let password = password::from_variable(auth::ROOT_PASSWORD_VARIABLE)?.filter(|password| !password.is_empty());
-    password
-        .with_context(|| format!("--client-auth password needs root's password. Set {}", auth::ROOT_PASSWORD_VARIABLE))
+    let variable = auth::ROOT_PASSWORD_VARIABLE;
+    password.with_context(|| {
+        format!("--client-auth password needs root's password. Set {variable}, or pass --password-stdin")
+    })
 }
 
 /// Shows the progress of an upload of unknown size.
