@@ -19,6 +19,7 @@ mod deletion;
 mod events;
 mod follow;
 mod instance;
+mod old_claim;
 mod recovery;
 mod requests;
 mod restore;
@@ -85,6 +86,24 @@ pub enum Error {
          another name."
     )]
     NameInUse(InstanceId),
+    /// An empty instance would take the name of an etcd whose data still exists.
+    #[error(
+        "No instance was created, because the PVC data-{name}-0 has the data of an earlier etcd with this name. To import \
+         it: 1. If the old members are gone, bring them back with the old chart. 2. Stop their writers, and run `etcdctl \
+         snapshot save snapshot.db`. 3. In cetcd's pod, run `cetcd import - --new {name} {flags}` with that file as input, \
+         and then `cetcd assign ID {namespace}`. 4. Set the chart value `instance.id`, or the annotation \
+         `cetcd.io/instance-id`, to that ID. Keep the PVC until you have checked the data. To start without the data, set \
+         `instance.startEmpty`, or the annotation `cetcd.io/start-empty: \"true\"`. See \
+         docs/guides/etcd-chart.md#keep-the-data"
+    )]
+    OldClaim {
+        /// The resource's name.
+        name: String,
+        /// The resource's namespace.
+        namespace: String,
+        /// The flags of `cetcd import` that match the resource.
+        flags: String,
+    },
     /// The resource sets an annotation that cetcd uses itself.
     #[error("`spec.connectionSecret.annotations` cannot set {0}. The prefix `cetcd.io/` is reserved.")]
     ReservedAnnotation(String),

@@ -49,6 +49,7 @@ pub trait BuiltinKind:
 }
 
 impl BuiltinKind for k8s_openapi::api::core::v1::Event {}
+impl BuiltinKind for k8s_openapi::api::core::v1::PersistentVolumeClaim {}
 impl BuiltinKind for k8s_openapi::api::core::v1::Secret {}
 impl BuiltinKind for k8s_openapi::api::core::v1::Service {}
 

@@ -167,6 +167,7 @@ impl<'a> Reconciler<'a> {
     }
 
     async fn create_instance(self, memory: &mut ReconcilerState) -> Result<(), Error> {
+        self.check_old_claim().await?;
         // Nothing is created for a resource whose Secrets are missing.
         let password = self.read_root_password().await?;
         let ca = self.read_ca_secret().await?;

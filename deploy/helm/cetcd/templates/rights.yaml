@@ -53,6 +53,8 @@ rules:
   {{- include "cetcd.resourceRules" . | nindent 2 }}
   # Where OwnerReferencesPermissionEnforcement is on, as on OpenShift, changing an object's owners needs `delete`.
   - {apiGroups: [""], resources: [secrets, services], verbs: [get, create, patch, delete]}
+  # An empty instance must not take the name of an earlier etcd whose claim still exists.
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
