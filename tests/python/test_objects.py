@@ -93,8 +93,8 @@ def applied(kube, name, **spec):
     kube("apply", "-f", "-", stdin=json.dumps(resource))
 
     def answered():
-        status = kube.get("etcdinstance", name).get("status")
-        return status and ("instanceId" in status or status["conditions"][0]["reason"] == "Refused") and status
+        status = kube.get("etcdinstance", name)["status"]
+        return "conditions" in status and ("instanceId" in status or status["conditions"][0]["reason"] == "Refused") and status
     return until(f"{name} has a status", answered, 60)
 
 

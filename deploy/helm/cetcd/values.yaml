@@ -18,6 +18,19 @@ etcd:
   # Example: {v3.6.18: "example.com/etcd@sha256:…"}
   images: {}
 
+# An etcd cluster to create with the service, as an EtcdInstance in its network's namespace. See docs/guides/etcd-chart.md.
+# Uninstalling the chart, or changing the name, keeps the resource and its instance.
+instance:
+  # The name of the resource and of its Service. If empty, the chart creates no instance.
+  name: ""
+  # Fields of the resource's spec, such as {size: 5}. By default, it has three members and requires client certificates.
+  # Its version is the newest in `etcd.versions`, and an upgrade keeps it. With Argo CD, set `version` yourself.
+  spec: {}
+  # The ID of an imported instance for the resource to take over.
+  id: ""
+  # Start an empty instance although the PVC data-NAME-0 of an earlier etcd exists.
+  startEmpty: false
+
 # Each network (VPC) has a namespace for its instances. cetcd can manage objects only in these namespaces.
 networks:
   - id: vpc-abcd1234

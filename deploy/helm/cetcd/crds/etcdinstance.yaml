@@ -257,6 +257,8 @@ spec:
                   default: Retain
             status:
               type: object
+              # Helm 4 and Flux take a resource without a status for ready.
+              default: {observedGeneration: -1}
               properties:
                 instanceId: {type: string}
                 phase: {type: string}

@@ -11,9 +11,6 @@
 {{- if include "cetcd.hasOwnEtcd" . }}{{ include "cetcd.storeClientSecret" . }}{{ else }}{{ .Values.store.tlsSecret | default "" }}{{ end }}
 {{- end }}
 
-{{- /* Empty under `helm template`. With access to a cluster, even a list without items has a `kind`. */}}
-{{- define "cetcd.seesCluster" }}{{ if lookup "v1" "Secret" .Release.Namespace "" }}yes{{ end }}{{ end }}
-
 {{- /* The flags that name the etcd store, as JSON. */}}
 {{- define "cetcd.storeFlags" }}
 {{- $url := .Values.store.url }}

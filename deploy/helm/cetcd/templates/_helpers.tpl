@@ -60,9 +60,7 @@ metrics_namespace = {{ .Values.monitoring.namespace | quote }}
 {{- include "cetcd.allMemberSettings" . }}
 
 [kubernetes.images]
-{{- $versions := .Values.etcd.versions }}
-{{- if not (kindIs "slice" $versions) }}{{ $versions = include "cetcd.defaultVersions" . | splitList "," }}{{ end }}
-{{- range concat $versions (keys .Values.etcd.images) | uniq | sortAlpha }}
+{{- range include "cetcd.offeredVersions" . | fromJsonArray }}
 {{ quote . }} = {{ include "cetcd.etcdImage" (list $ .) | quote }}
 {{- end }}
 {{- include "cetcd.prometheusSettings" . }}
@@ -85,14 +83,17 @@ subnets = [
 {{- end }}
 {{- end }}
 
+{{- /* The versions that instances can use, as JSON. */}}
+{{- define "cetcd.offeredVersions" }}
+{{- $versions := .Values.etcd.versions }}
+{{- if not (kindIs "slice" $versions) }}{{ $versions = include "cetcd.defaultVersions" . | splitList "," }}{{ end }}
+{{- concat $versions (keys .Values.etcd.images) | uniq | sortAlpha | toJson }}
+{{- end }}
+
 {{- /* An upgrade keeps the recorded versions, because a private registry may lack newer ones. */}}
 {{- define "cetcd.defaultVersions" }}
-{{- $recommended := list }}
-{{- range .Files.Lines "etcd-lines.txt" }}
-{{- if regexMatch "^[0-9].*chart" . }}{{ $recommended = append $recommended (index (regexSplit " +" . -1) 2) }}{{ end }}
-{{- end }}
 {{- $existing := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
-{{- dig "metadata" "annotations" "cetcd/default-versions" (join "," $recommended) $existing }}
+{{- dig "metadata" "annotations" "cetcd/default-versions" (include "cetcd.recommendedVersions" .) $existing }}
 {{- end }}
 
 {{- define "cetcd.storeVersion" }}{{ .Values.store.version | default (include "cetcd.defaultVersions" . | splitList "," | last) }}{{ end }}

@@ -1,0 +1,1 @@
+../../cetcd/templates/_instance.tpl

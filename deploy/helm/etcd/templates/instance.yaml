@@ -1,0 +1,1 @@
+{{- include "cetcd.etcd.instance" . | fromJson | toYaml }}
