@@ -223,12 +223,19 @@ def test_every_release_file_has_a_checksum(packed):
 
 @pytest.mark.variant
 def test_the_packaged_chart_runs_the_packaged_image(packed):
-    (chart,), (image,) = packed[0].glob("*.tgz"), packed[0].glob("*.oci.tar")
+    (chart,), (image,) = packed[0].glob("cetcd-*.tgz"), packed[0].glob("*.oci.tar")
     with tarfile.open(image) as archive:
         (name,) = json.load(archive.extractfile("manifest.json"))[0]["RepoTags"]
     helm = [Path(prepared("kube"), "helm"), "template", chart, "--kube-version=1.34.0", "--include-crds", "--set=masterKeySecret=key,tlsSecret=api"]
     rendered = subprocess.check_output(helm, text=True)
     assert f'image: "{name}"' in rendered and "kind: CustomResourceDefinition" in rendered
+
+
+@pytest.mark.variant
+def test_the_packaged_etcd_chart_has_the_files_that_it_links_to(packed):
+    (chart,) = packed[0].glob("etcd-*.tgz")
+    helm = [Path(prepared("kube"), "helm"), "template", "orders", chart, "--kube-version=1.34.0"]
+    assert "kind: EtcdInstance" in subprocess.check_output(helm, text=True)
 
 
 @pytest.mark.parametrize("transport", ["docker-archive", "oci-archive"])

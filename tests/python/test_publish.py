@@ -14,6 +14,7 @@ from support.waiting import until
 from test_package import prepared
 
 VERSION = "1.2.3"
+CHARTS = ("cetcd", "etcd")
 
 
 def run(*command: str | Path, **options) -> str:
@@ -22,8 +23,9 @@ def run(*command: str | Path, **options) -> str:
 
 @pytest.fixture
 def builds(tmp_path: Path) -> list[Path]:
-    chart = shutil.copytree(ROOT / "deploy/helm/cetcd", tmp_path / "cetcd")
-    run("sed", "-i", "-E", rf"s/^(version|appVersion): .*/\1: {VERSION}/", chart / "Chart.yaml")
+    for name in CHARTS:
+        chart = shutil.copytree(ROOT / "deploy/helm" / name, tmp_path / name)
+        run("sed", "-i", "-E", rf"s/^(version|appVersion): .*/\1: {VERSION}/", chart / "Chart.yaml")
     for machine, architecture in (("x86_64", "amd64"), ("aarch64", "arm64")):
         folder = tmp_path / architecture
         folder.mkdir()
@@ -32,7 +34,8 @@ def builds(tmp_path: Path) -> list[Path]:
         image = folder / f"cetcd-{VERSION}-linux-{machine}.oci.tar"
         run(ROOT / "scripts/image", "/bin/true", sbom, VERSION, architecture, image, env={**os.environ, "CETCD_DIST_LEVEL": "1"})
         shutil.copy(image, folder / f"cetcd-{VERSION}-linux-{machine}.with-etcd.tar")
-        run("tar", "-czf", folder / f"cetcd-{VERSION}.tgz", "-C", tmp_path, "cetcd")
+        for name in CHARTS:
+            run("tar", "-czf", folder / f"{name}-{VERSION}.tgz", "-C", tmp_path, name)
         (folder / "SHA256SUMS").write_text(run("sha256sum", *(path.name for path in folder.iterdir()), cwd=folder))
     return [tmp_path / "amd64", tmp_path / "arm64"]
 
@@ -89,5 +92,8 @@ def test_published_chart_names_an_image_for_both_architectures(builds, registry,
         manifests = run(*render, "--set", value)
         assert expected in manifests and image not in manifests
 
-    assert run("sha256sum", "--check", "SHA256SUMS", cwd=release).count(": OK") == 7
+    etcd = run("helm", "template", "orders", f"oci://{registry}/owner/charts/etcd", "--version", VERSION, "--plain-http")
+    assert "kind: EtcdInstance" in etcd
+
+    assert run("sha256sum", "--check", "SHA256SUMS", cwd=release).count(": OK") == 8
     assert (release / f"cetcd-{VERSION}-linux-aarch64.cdx.json").read_text() == "aarch64"
