@@ -42,11 +42,23 @@ def typed(kubectl, page, heading=None, without=()):
         kubectl.run("bash", "-c", line)
 
 
+def credentials(name, directory):
+    secret = {key: base64.b64decode(text).decode() for key, text in instances.get("secret", f"{name}-connection")["data"].items()}
+    return write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, directory)
+
+
+def test_the_readme_ends_in_a_written_key(service, tmp_path):
+    typed(service, "README.md")
+    service.run("helm", "uninstall", "cetcd", "-n", "cetcd", "--wait")
+    assert instances.get("service", "orders")
+    with Client(instances.get("etcdinstance", "orders")["status"]["endpoint"], credentials("orders", tmp_path)) as client:
+        assert client.get("/greeting") == "hello"
+
+
 def test_the_quick_start_makes_clusters_that_outlive_the_chart(service, tmp_path):
     typed(service, "README.md")
-    secret = {name: base64.b64decode(text).decode() for name, text in instances.get("secret", "sessions-connection")["data"].items()}
-    certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
     typed(service, "docs/guides/kubernetes-resources.md")
+    certificates = credentials("sessions", tmp_path)
     typed(service, "docs/guides/kubernetes.md", without=["High availability"])
     status = instances.get("etcdinstance", "sessions")["status"]
     assert len(instances.of(status["instanceId"], "pods", "cetcd/serving=true")) == 5
