@@ -250,6 +250,42 @@ put_figures() {
     mv -- "$new" "$1"
 }
 
+# python_benchmark NAME [OPTION...]: runs tests/python/benchmarks/NAME.py. A run of the release build with the default data
+# replaces the table NAME in bench/README.md.
+python_benchmark() {
+    local name=$1 release=${CARGO_TARGET_DIR:-$root/target}/release/cetcd argument previous='' help='' status=0 python etcd table
+    shift
+    for argument; do
+        case $argument in --cetcd=*) CETCD_BIN=${argument#*=} ;; -h | --help) help=yes ;; esac
+        [ "$previous" != --cetcd ] || CETCD_BIN=$argument
+        previous=$argument
+    done
+    python=$("$root/scripts/test-env" python)
+    local command=(env "PYTHONPATH=$root/tests/python" GRPC_VERBOSITY=NONE "$python" -B -m "benchmarks.$name")
+    [ -z "$help" ] || exec "${command[@]}" --help
+
+    if [ -z "${CETCD_BIN:-}" ]; then
+        need_cargo
+        (cd -- "$root" && build_release)
+        CETCD_BIN=$release
+    fi
+    [ -f "$CETCD_BIN" ] && [ -x "$CETCD_BIN" ] || die "$CETCD_BIN is not a program." 'Pass the path of a cetcd binary.'
+    CETCD_BIN=$(realpath -s -- "$CETCD_BIN")
+    etcd=$(recommended_etcd)
+    export CETCD_BIN CETCD_TEST_ETCD_VERSION=${etcd##*/}
+    case $* in '' | --full) ;; *) exec "${command[@]}" "$@" ;; esac
+    [ "$CETCD_BIN" -ef "$release" ] || exec "${command[@]}" "$@"
+
+    table=$(mktemp)
+    "${command[@]}" "$@" --table "$table" || status=$?
+    if [ "$status" = 0 ]; then
+        put_figures "$root/bench/README.md" "$table" "$name"
+        note "replaced the table '$name' in bench/README.md"
+    fi
+    rm -f -- "$table"
+    return "$status"
+}
+
 # write_env DATA LISTEN CETCD: what a shell needs to use the server of that data directory.
 write_env() {
     (

@@ -1,13 +1,10 @@
 package main
 
 import (
-	"context"
-	"fmt"
 	"log"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -15,36 +12,33 @@ import (
 // As many as the requests that an undo sends at once (crates/undo/src/apply.rs).
 const fillers = 32
 
-// fill writes keys of 1 KiB below a prefix, one in each request. It prints the seconds that the connected clients took.
-// crates/bench/src/undo.rs reads that.
-func fill(config clientv3.Config, prefix, number string) {
+// fill writes a namespace with ConfigMaps of about 1 KiB, one in each request. tests/python/benchmarks/writes.py runs it.
+func fill(config clientv3.Config, name, number string) {
 	count, err := strconv.Atoi(number)
 	if err != nil {
 		log.Fatal(err)
 	}
-	var connected [fillers]*clientv3.Client
-	for index := range connected {
-		if connected[index], err = clientv3.New(config); err != nil {
-			log.Fatal(err)
-		}
-		defer connected[index].Close()
-		if _, err = connected[index].Get(context.Background(), prefix); err != nil {
-			log.Fatal(err)
-		}
-	}
-	value, began := strings.Repeat("x", 1024), time.Now()
+	configMaps, note := contents[0], field(12, text(1, "note"), text(2, strings.Repeat("x", 900)))
 	var running sync.WaitGroup
-	for first, client := range connected {
+	for first := range fillers {
 		running.Add(1)
-		go func(first int, client *clientv3.Client) {
+		go func() {
 			defer running.Done()
-			for key := first; key < count; key += fillers {
-				if _, err := client.Put(context.Background(), fmt.Sprintf("%s%06d", prefix, key), value); err != nil {
-					log.Fatal(err)
-				}
+			client, err := clientv3.New(config)
+			if err != nil {
+				log.Fatal(err)
 			}
-		}(first, client)
+			defer client.Close()
+			writer := production{client: client}
+			if first == 0 {
+				// cetcd recognises the keys of Kubernetes by this namespace.
+				writer.do(namespace("kube-system", 0, "Active", nil))
+				writer.do(namespace(name, 1, "Active", nil))
+			}
+			for id := first; id < count; id += fillers {
+				writer.do(configMaps.put(name, "app-"+strconv.Itoa(id), id, note, nil))
+			}
+		}()
 	}
 	running.Wait()
-	fmt.Println(time.Since(began).Seconds())
 }

@@ -30,7 +30,6 @@ mod replay;
 mod report;
 mod scale;
 mod server;
-mod undo;
 mod watcher;
 
 use std::{
@@ -133,7 +132,6 @@ enum Part {
     Archive,
     Defrag,
     History,
-    Undo,
     Import,
     Analyze,
 }
@@ -155,7 +153,6 @@ impl Part {
             Self::Archive => "archive",
             Self::Defrag => "defrag",
             Self::History => "history",
-            Self::Undo => "undo",
             Self::Import => "import",
             Self::Analyze => "analyze",
         }
@@ -177,7 +174,6 @@ impl Part {
             Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::History => history::measure(bench).await,
-            Self::Undo => undo::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
         }
