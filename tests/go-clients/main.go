@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,6 +25,7 @@ import (
 
 const clients = 24
 
+// configuration takes one endpoint, or several that are separated by commas.
 func configuration(endpoint, ca, certificate, key string) clientv3.Config {
 	pem, err := os.ReadFile(ca)
 	if err != nil {
@@ -36,7 +38,7 @@ func configuration(endpoint, ca, certificate, key string) clientv3.Config {
 		log.Fatal(err)
 	}
 	return clientv3.Config{
-		Endpoints:   []string{endpoint},
+		Endpoints:   strings.Split(endpoint, ","),
 		DialTimeout: 5 * time.Second,
 		Logger:      zap.NewNop(),
 		TLS:         &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},

@@ -20,7 +20,7 @@ const (
 	putPause    = 20 * time.Millisecond
 )
 
-// round is what the clients saw. crates/bench/src/defrag.rs reads it.
+// round is what the clients saw. crates/bench/src/defrag.rs and tests/python/benchmarks/upkeep.py read it.
 type round struct {
 	// The longest time that a client went without an acknowledged put, apart from its own pause.
 	LongestStall float64  `json:"longest_stall_seconds"`
