@@ -79,9 +79,12 @@ pub(crate) fn update_summaries(summaries: &mut Vec<TimelineSummary>, catalog: &C
     }
     summaries.sort_by(|a, b| (timeline_number(&a.id), &a.id).cmp(&(timeline_number(&b.id), &b.id)));
     let newest = catalog.timelines.iter().rfind(|timeline| !timeline.bases.is_empty());
+    // Only its bases say what a timeline knew of the others. If the last one has none, its rivals are not cleared.
+    let is_last_known = newest.zip(summaries.last()).is_some_and(|(newest, last)| newest.id == last.id);
     for summary in summaries {
         let vanished = Timeline { id: summary.id.clone(), ..Timeline::default() };
         let other = catalog.timeline(&summary.id).unwrap_or(&vanished);
-        summary.is_rival = newest.is_some_and(|newest| newest.id != other.id && newest.is_rivalled_by(other, summary));
+        let is_rival = newest.is_some_and(|newest| newest.id != other.id && newest.is_rivalled_by(other, summary));
+        summary.is_rival = is_rival || (summary.is_rival && !is_last_known);
     }
 }

@@ -321,6 +321,30 @@ fn revert_does_not_settle_a_conflict_between_two_writers() {
 }
 
 #[test]
+fn lost_base_settles_no_conflict_between_two_writers() {
+    play(&[
+        Write(2),
+        Round,
+        CopyStore,
+        ReplaceHost,
+        ResumeOtherHost,
+        RestoreLatest,
+        Round,
+        WriteOnOtherHost(4),
+        Rounds(2),
+        StopOtherHost,
+        TakeImage,
+        LoseBases(2),
+        BootImage(1),
+        NoticeRollback,
+        Write(1),
+        Round,
+        LoseCluster,
+        ExpectLatest("timeline 3 at 5, refused: conflict with timeline 1 at 7"),
+    ]);
+}
+
+#[test]
 fn revert_to_before_the_first_timeline_settles_no_conflict() {
     play(&[
         Write(2),
