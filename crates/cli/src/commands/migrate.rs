@@ -91,11 +91,11 @@ pub struct Start {
     /// Name or ID of the attached instance
     #[arg(add = InstanceName)]
     id: String,
-    /// PEM file with the CA of the source's peer certificates
-    #[arg(long, value_name = "FILE", required_unless_present = "plain_peers")]
+    /// PEM file with the CA of the source's peer certificates. Required unless you pass --plain-peers
+    #[arg(long, value_name = "FILE")]
     peer_ca: Option<PathBuf>,
     /// PEM file with the key of that CA, with which cetcd issues peer certificates
-    #[arg(long, value_name = "FILE", required_unless_present_any = ["peer_cert", "plain_peers"], conflicts_with = "peer_cert")]
+    #[arg(long, value_name = "FILE", conflicts_with = "peer_cert")]
     peer_ca_key: Option<PathBuf>,
     /// PEM file with a peer certificate for --peer-address, instead of the CA's key
     #[arg(long, value_name = "FILE", requires = "peer_key", requires = "peer_address")]
@@ -198,6 +198,13 @@ pub fn run(global: &Global, command: &Migrate) -> Result<()> {
 }
 
 fn start(client: &Client, start: &Start) -> Result<()> {
+    if !start.plain_peers && start.peer_ca.is_none() {
+        let message = "the hosted members must join the source's peer network. If its peer URLs use https, pass --peer-ca \
+                       and --peer-ca-key. If they use http, pass --plain-peers and --peer-address. `etcdctl member list` \
+                       shows them";
+        return Err(crate::exit::UsageError(message.to_owned()).into());
+    }
+
     let ui = client.ui();
     let (max_request_bytes, max_txn_ops) = (start.max_request_bytes, start.max_txn_ops);
     let limits = Tuning { max_request_bytes, max_txn_ops, ..Tuning::default() }.with_defaults();
@@ -237,7 +244,11 @@ fn start(client: &Client, start: &Start) -> Result<()> {
 }
 
 fn peer_credentials(start: &Start, ca: &Path) -> Result<EtcdPeerCredentials> {
-    let key = start.peer_key.as_deref().or(start.peer_ca_key.as_deref()).context("pass --peer-ca-key or --peer-key")?;
+    let key = start
+        .peer_key
+        .as_deref()
+        .or(start.peer_ca_key.as_deref())
+        .context("--peer-ca needs --peer-ca-key, or --peer-cert and --peer-key")?;
     let certificate = start.peer_cert.as_deref().map(read_file).transpose()?;
     Ok(EtcdPeerCredentials { ca: read_file(ca)?, certificate, key: read_file(key)? })
 }

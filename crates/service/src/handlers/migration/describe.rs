@@ -218,10 +218,20 @@ fn maintenance_advice(instance: &Instance, status: &Status) -> Vec<Text> {
     let id = &instance.id;
     let fails = |kinds: &[ConditionKind]| status.conditions.iter().any(|one| !one.holds && kinds.contains(&one.kind));
     let mut steps = Vec::new();
-    if fails(&[ConditionKind::SpaceLeft, ConditionKind::QuotaLeft, ConditionKind::Fragmentation]) {
+    if fails(&[ConditionKind::SpaceLeft]) {
         steps.push(text!(
             "To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on each full member, then `etcdctl alarm disarm`.",
             "如需释放空间，请先执行 `etcdctl compact REVISION`，再对每个已满的成员执行 `etcdctl defrag`，最后执行 `etcdctl alarm disarm`。"
+        ));
+    } else if fails(&[ConditionKind::QuotaLeft]) {
+        steps.push(text!(
+            "A database is near its quota. To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time.",
+            "有数据库即将用尽配额。如需释放空间，请先执行 `etcdctl compact REVISION`，再逐个对成员执行 `etcdctl defrag`。"
+        ));
+    } else if fails(&[ConditionKind::Fragmentation]) {
+        steps.push(text!(
+            "A database is fragmented, which does not block the migration. To free its space now, run `etcdctl defrag` on one member at a time.",
+            "有数据库碎片过多，但这不影响迁移。如需立即释放空间，请逐个对成员执行 `etcdctl defrag`。"
         ));
     }
     if fails(&[ConditionKind::CertificatesFresh, ConditionKind::ClientCertificatesValid]) {
