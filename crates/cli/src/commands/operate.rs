@@ -6,8 +6,8 @@ use anyhow::Result;
 use cetcd_api::{
     Action, RequestOf,
     actions::{
-        CompactEtcdHistoryRequest, DefragmentEtcdMembersRequest, DescribeEtcdHealthRequest, MoveEtcdLeaderRequest,
-        PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
+        CompactEtcdHistoryRequest, DefragmentEtcdMembersRequest, DescribeEtcdHealthRequest, DescribeEtcdMembersRequest,
+        MoveEtcdLeaderRequest, PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
     },
 };
 use cetcd_core::base::shell::quote;
@@ -17,7 +17,7 @@ use crate::{
     change::{Wait, not_in_effect_message, request_and_wait},
     client::Client,
     declaration::InstanceName,
-    output::inform,
+    output::{format_bytes, inform},
     waiting::{Poll, WaitLimit, poll_until},
 };
 
@@ -108,7 +108,28 @@ pub fn move_leader(global: &Global, MoveLeader { on }: &MoveLeader) -> Result<()
 }
 
 pub fn defrag(global: &Global, Defrag { on }: &Defrag) -> Result<()> {
-    on.run(global, |instance_id, member| DefragmentEtcdMembersRequest { instance_id, member })
+    let client = &Client::open(global)?;
+    let (id, member) = crate::names::resolve_member(client, &on.id, on.member.as_deref())?;
+    let request = DefragmentEtcdMembersRequest { instance_id: id.to_owned(), member: member.map(str::to_owned) };
+    if on.wait.no_wait {
+        return request_and_wait(client, id, &request, &on.wait);
+    }
+
+    let before = database_sizes(client, id);
+    request_and_wait(client, id, &request, &on.wait)?;
+    for (name, after) in database_sizes(client, id) {
+        if let Some((_, before)) = before.iter().find(|(known, _)| *known == name) {
+            inform!(global.ui, "  {name}: {} before, {} after", format_bytes(*before), format_bytes(after));
+        }
+    }
+    Ok(())
+}
+
+/// The name and the database size of each member that reports one. Empty if the caller may not read them.
+fn database_sizes(client: &Client, id: &str) -> Vec<(String, u64)> {
+    let Ok(reply) = client.call(&DescribeEtcdMembersRequest { instance_id: id.into() }) else { return Vec::new() };
+    let members = reply.members.iter().flatten();
+    members.filter_map(|member| Some((member.name.clone(), member.database_size?))).collect()
 }
 
 pub fn compact(global: &Global, Compact { id, wait }: &Compact) -> Result<()> {
