@@ -114,6 +114,8 @@ effects! {
         blocked by [ResizeEtcdInstance];
     ENABLES_UPGRADES: "turns on automatic upgrades", "会开启自动升级",
         blocked by [UpgradeEtcdInstance];
+    ENABLES_DEFRAGMENTATION: "turns on automatic defragmentation", "会开启自动碎片整理",
+        blocked by [DefragmentEtcdMembers, MoveEtcdLeader];
     CHANGES_VERSION: "changes the etcd version", "会改变 etcd 版本",
         blocked by [UpgradeEtcdInstance];
     CREATES_PROMETHEUS: "creates a Prometheus instance", "会创建 Prometheus 实例",

@@ -155,6 +155,7 @@ macro_rules! for_each_action {
             ModifyEtcdAttribute,
             ModifyEtcdConfiguration,
             ModifyEtcdKeyAccess,
+            ModifyEtcdMaintenance,
             ModifyEtcdSettings,
             ModifyEtcdSnapshotPolicy,
             ModifyEtcdSnapshotRetention,

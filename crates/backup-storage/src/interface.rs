@@ -20,6 +20,11 @@ use jiff::Timestamp;
 /// Backup storage as the controller uses it. Every method is idempotent, and may be repeated after a failure or crash.
 #[async_trait]
 pub trait Backups: Send + Sync + 'static {
+    /// Whether the service may be a clone of another that is still running, or has not found that out yet.
+    fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     /// Streams the snapshot `snapshot.object` from the member `from` into storage, and returns its contents.
     ///
     /// If it is already stored completely, the member is not contacted. A snapshot is listed only once it is complete.

@@ -399,6 +399,10 @@ fn manifest_contents(manifest: &Manifest) -> Contents {
 
 #[async_trait]
 impl Backups for StoredBackups {
+    fn is_possible_clone(&self) -> bool {
+        self.tenure().is_possible_clone()
+    }
+
     async fn take_snapshot(&self, snapshot: &Snapshot, from: &Source) -> Result<TakenSnapshot, BackupError> {
         let place = self.open_write_location(snapshot.bucket.as_deref())?;
         self.store_snapshot_in(&place, snapshot, from).await.inspect_err(|_| self.request_probe())

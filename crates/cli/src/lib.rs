@@ -3,6 +3,7 @@
 mod address;
 mod arguments;
 mod auth_warning;
+mod auto_defrag;
 mod backups;
 mod ca_files;
 mod caller;

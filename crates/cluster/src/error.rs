@@ -99,6 +99,14 @@ pub enum Error {
         /// Its client address.
         address: Address,
     },
+    /// The member that was to be defragmented leads, has no leader, or is not at its address.
+    #[error("{address} is no longer the follower {id:x} of the attached cluster")]
+    NotFollower {
+        /// Its client address.
+        address: Address,
+        /// The member.
+        id: u64,
+    },
     /// The member cannot become leader, because it is a learner or is down.
     #[error("member {id:x} cannot become leader")]
     CannotLead {

@@ -1,4 +1,5 @@
-//! Handles that can make one kind of change to an external cluster, and only after its owner has requested it.
+//! Handles that can make one kind of change to an external cluster, and only if its owner has requested it or
+//! consents to it.
 
 use std::{slice, sync::Arc};
 
@@ -8,6 +9,7 @@ use cetcd_core::{
         migration::{Goal, Migration},
         operation::{Operation, OperationKind},
     },
+    recorded::upkeep::{Upkeep, UpkeepState},
 };
 
 use crate::{AlarmKind, ClusterAdmin, Error, Result, Target};
@@ -16,7 +18,7 @@ use crate::{AlarmKind, ClusterAdmin, Error, Result, Target};
 #[derive(Clone)]
 pub struct GrantIssuer(Arc<dyn ClusterAdmin>);
 
-/// The permission for one requested operation.
+/// The permission for one requested operation, or for one step of the upkeep.
 pub enum Grant {
     /// To defragment members.
     Defragment(Defragmenter),
@@ -24,10 +26,20 @@ pub enum Grant {
     Compact(Compactor),
     /// To disarm one kind of alarm.
     Disarm(Disarmer),
+    /// To defragment one member, unless it leads.
+    DefragmentFollower(FollowerDefragmenter),
+    /// To transfer the leadership.
+    MoveLeader(LeaderMover),
 }
 
 /// Can only defragment.
 pub struct Defragmenter(AttachedCluster);
+
+/// Can only defragment the member with this ID, and only while it is a follower.
+pub struct FollowerDefragmenter(AttachedCluster, u64);
+
+/// Can only transfer the leadership.
+pub struct LeaderMover(AttachedCluster);
 
 /// Can only compact.
 pub struct Compactor(AttachedCluster);
@@ -95,6 +107,22 @@ impl GrantIssuer {
             OperationKind::RestartMembers | OperationKind::MoveLeader => None,
         }
     }
+
+    /// Returns the handle for the step of the upkeep that `status` records, or `None` without the owner's consent.
+    pub fn for_upkeep(&self, instance: &Instance, status: &Status) -> Option<Grant> {
+        let upkeep = status.upkeep.as_deref().filter(|_| Upkeep::is_allowed(instance, status))?;
+        let cluster =
+            AttachedCluster { admin: Arc::clone(&self.0), cluster_id: instance.spec.hosting.external()?.cluster_id };
+        match upkeep.state {
+            UpkeepState::Defragmenting => {
+                let ordinal = *upkeep.defragmented.last()?;
+                let member = status.external_members().iter().find(|member| member.ordinal == ordinal)?;
+                Some(Grant::DefragmentFollower(FollowerDefragmenter(cluster, member.id)))
+            }
+            UpkeepState::MovingLeader => Some(Grant::MoveLeader(LeaderMover(cluster))),
+            UpkeepState::BetweenSteps | UpkeepState::Ended | UpkeepState::Stopped(_) => None,
+        }
+    }
 }
 
 impl Defragmenter {
@@ -102,6 +130,28 @@ impl Defragmenter {
     pub async fn defragment(&self, member: &Target) -> Result<()> {
         let (member, _) = self.0.first_verified_target(slice::from_ref(member)).await?;
         self.0.admin.defragment(member).await
+    }
+}
+
+impl FollowerDefragmenter {
+    /// Defragments the member. Its role is read again, because an election may have followed the last health check.
+    pub async fn defragment(&self, member: &Target) -> Result<()> {
+        let Self(cluster, id) = self;
+        let status = cluster.admin.status(member).await?;
+        let is_same_member = status.cluster_id == cluster.cluster_id && status.member_id == *id;
+        let follows = status.leader_id.is_some_and(|leader| leader != *id);
+        if !is_same_member || !follows {
+            return Err(Error::NotFollower { address: member.address().clone(), id: *id });
+        }
+        cluster.admin.defragment(member).await
+    }
+}
+
+impl LeaderMover {
+    /// Transfers the leadership to the voter `to`.
+    pub async fn move_leader(&self, leader: &Target, to: u64) -> Result<()> {
+        let (leader, _) = self.0.first_verified_target(slice::from_ref(leader)).await?;
+        self.0.admin.move_leader(leader, to).await
     }
 }
 

@@ -6,6 +6,7 @@
 mod comparison;
 mod job;
 mod record;
+mod upkeep;
 mod world;
 
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use cetcd_core::{
         status::Defragmenting,
         v2::V2Data,
     },
-    report::reason::Fact,
+    report::reason::Reason,
     security::certificates::IssuedCertificates,
 };
 use cetcd_rules::{
@@ -43,7 +44,7 @@ use crate::{
     world::{reading::InstanceReader, snapshot_hold::SnapshotHold},
 };
 
-/// Observes one external cluster, and carries out its owner's requests.
+/// Observes one external cluster, and carries out its owner's requests and the upkeep that the owner allows.
 pub struct ExternalReconciler {
     world: ExternalWorld,
     metrics: Metrics,
@@ -116,8 +117,10 @@ impl ExternalReconciler {
         let ExternalObservation { mut status, observed, cluster } =
             self.observe(&instance, attachment, &stored.value).await?;
         self.timekeeper.mark_observed(self.world.now());
-        let decision = decide(&self.planner_inputs(&instance.value, &status, &observed, &FailedStarts::default()));
+        let mut decision = decide(&self.planner_inputs(&instance.value, &status, &observed, &FailedStarts::default()));
+        self.reserve_backend_for_upkeep(&mut decision);
         self.apply_decision_to_status(&instance.value, &mut status, &decision);
+        self.apply_decision_to_upkeep(&mut status, &decision);
         let status = self.record_status(&instance, &stored, status, &observed, &decision).await?;
         let now = self.world.now();
         self.metrics.record_observation(
@@ -131,7 +134,9 @@ impl ExternalReconciler {
             self.hold.request(self.world.slots(), &self.id, now);
         }
         match &decision.step {
-            Step::Act(action) => self.perform_action(&instance, &status, cluster.as_ref(), action).await,
+            Step::Act(action) => {
+                self.perform_action(&instance, &status, cluster.as_ref(), action, &decision.because).await
+            }
             Step::Wait { .. } => Ok(ReconcileOutcome::Waiting),
             Step::Converged => {
                 self.hold.release();
@@ -225,6 +230,7 @@ impl ExternalReconciler {
             SurveyResult { attachment, survey: &survey, at: now, history: &self.history, snapshots: &snapshots };
         status.conditions =
             attached::conditions(&self.planner_inputs(&instance.value, &status, &observed, &no_starts), &surveyed);
+        self.note_upkeep(&instance.value, &mut status, &observed, &snapshots);
         Ok(ExternalObservation { status, observed, cluster: Some(cluster) })
     }
 
@@ -241,6 +247,9 @@ impl ExternalReconciler {
             }
             Step::Act(Action::FinishJob { .. }) => {
                 status.defragmenting = None;
+                if self.job.as_ref().is_some_and(|job| matches!(job.action, Action::Defragment { .. })) {
+                    status.defragmented_at = Some(self.world.now());
+                }
                 if let Some(progress) = self.job.as_ref().and_then(|job| job.progress(instance, status)) {
                     status.operation = Some(progress);
                 }
@@ -255,6 +264,7 @@ impl ExternalReconciler {
         status: &Record<Status>,
         cluster: Option<&ExternalCluster>,
         action: &Action,
+        because: &Reason,
     ) -> Result<ReconcileOutcome> {
         let now = self.world.now();
         let outcome = match (action, cluster) {
@@ -270,7 +280,15 @@ impl ExternalReconciler {
             // The job of a cancelled request is still running.
             _ if self.job.is_some() => return Ok(ReconcileOutcome::Waiting),
             (_, Some(cluster)) => {
-                let started = Job::start(&self.world, &mut self.hold, &instance.value, &status.value, cluster, action);
+                let started = Job::start(
+                    &self.world,
+                    &mut self.hold,
+                    &instance.value,
+                    &status.value,
+                    cluster,
+                    action,
+                    because.clone(),
+                );
                 started.await.map(|job| self.job = Some(job))
             }
         };
@@ -292,10 +310,10 @@ impl ExternalReconciler {
         let (now, action) = (self.world.now(), job.action.name());
         self.metrics.record_action(action, job.error().is_none(), now.duration_since(job.started_at).as_secs_f64());
         if let Some(error) = job.error() {
-            tracing::warn!(instance = %self.id, action, %error, "a requested operation failed");
+            tracing::warn!(instance = %self.id, action, %error, "an operation on an external cluster failed");
         } else {
-            tracing::info!(instance = %self.id, action, "finished a requested operation");
-            self.events.add_action_event(&job.action, &Fact::Requested.into(), instance, status, now);
+            tracing::info!(instance = %self.id, action, "finished an operation on an external cluster");
+            self.events.add_action_event(&job.action, &job.because, instance, status, now);
         }
     }
 }

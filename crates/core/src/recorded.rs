@@ -27,5 +27,6 @@ pub mod salvage;
 pub mod sickness;
 pub mod status;
 pub mod trim;
+pub mod upkeep;
 pub mod usage;
 pub mod v2;

@@ -128,6 +128,11 @@ impl Tenure {
         self.rights().must_ask && !is_exempt
     }
 
+    /// Whether the service has yielded its home to another service, or has not found out yet whether it must.
+    pub fn is_possible_clone(&self) -> bool {
+        self.must_writes_wait(true) || self.rights().prefix.is_some()
+    }
+
     /// Applies the restrictions that follow from `start`, in memory. The next update of the ownership record stores
     /// them.
     pub async fn apply_start(&self, start: StartCircumstances) -> cetcd_store::Result<()> {

@@ -4,3 +4,4 @@ pub mod cancel;
 pub mod job;
 pub mod patching;
 pub mod progress;
+pub mod upkeep;

@@ -44,6 +44,7 @@ mod space;
 #[cfg(test)]
 pub(crate) mod tests;
 mod unresponsive;
+pub(crate) mod upkeep;
 
 use cetcd_core::{
     base::quorum::quorum,
@@ -55,6 +56,7 @@ use cetcd_core::{
 use jiff::{SignedDuration, Timestamp};
 
 pub(crate) use self::defragment::disk_space_shortage;
+pub(crate) use self::maintenance::is_pausing_between_members;
 pub(crate) use self::remedies::blocked_remedy;
 pub use self::{
     auth::is_auth_converged,

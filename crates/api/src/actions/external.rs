@@ -84,7 +84,7 @@ action! {
             "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
             /// Whether to accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored.
             /// Retention then replaces the earlier cluster's scheduled snapshots with the new one's, and access that
-            /// ModifyEtcdKeyAccess allowed is turned off. Default: false.
+            /// ModifyEtcdKeyAccess allowed is turned off. So is `AutoDefrag`. Default: false.
             "AcceptNewCluster" accept_new_cluster: Option<bool> => example("false");
         }
         response: ModifyEtcdAttachmentResponse {
@@ -122,9 +122,13 @@ action! {
             "AllowKeys" allow_keys: Option<AllowKeys> => example("read");
             /// The access to keys that is in effect for the caller, given the server's settings. Policies apply too.
             "KeyAccess" key_access: Option<AllowKeys> => example("read");
+            /// Whether the owner allows automatic defragmentation. See ModifyEtcdMaintenance.
+            "AutoDefrag" auto_defrag: Option<bool> => example("false");
+            /// Maintenance window of the instance. Empty if it uses the server's default window.
+            "MaintenanceWindow" maintenance_window: Option<String> => example("02:00-05:00");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Endpoints":["http://192.0.2.1:2379"],"ClusterId":"cdf818194e3a8c32","User":"root","CertExpiresAt":null,"CaExpiresAt":null,"AllowKeys":"read","KeyAccess":"read","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Endpoints":["http://192.0.2.1:2379"],"ClusterId":"cdf818194e3a8c32","User":"root","CertExpiresAt":null,"CaExpiresAt":null,"AllowKeys":"read","KeyAccess":"read","AutoDefrag":false,"MaintenanceWindow":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -7,7 +7,10 @@ use cetcd_api::{
     actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
     values::AlarmType,
 };
-use cetcd_core::desired::external::{FIRST_SNAPSHOT, LABEL};
+use cetcd_core::{
+    base::shell::quote,
+    desired::external::{FIRST_SNAPSHOT, LABEL},
+};
 
 use crate::{
     Global,
@@ -131,6 +134,7 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
     let endpoints = endpoint_urls(&given.unwrap_or_default(), ca_cert.is_some() || cert.is_some());
     let (user, password) = user_and_password(attach)?.unzip();
     if attach.update {
+        let ends_upkeep = attach.accept_new_cluster && crate::auto_defrag::is_on(client, &attach.name);
         let reply = client.call(&ModifyEtcdAttachmentRequest {
             instance_id: attach.name.clone(),
             endpoints: Some(endpoints).filter(|all| !all.is_empty()),
@@ -143,6 +147,10 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
         })?;
         warn_about_endpoints(ui, reply.failed_endpoints.as_deref());
         inform!(ui, "Checked and replaced the credentials of {}.", attach.name);
+        if ends_upkeep {
+            let name = quote(&attach.name);
+            inform!(ui, "Automatic defragmentation is off. `cetcd settings {name} --auto-defrag on` allows it again.");
+        }
         match attach.allow_keys {
             Some(access) => key_access::set(client, &attach.name, access)?,
             None if attach.accept_new_cluster => key_access::report(client, &attach.name),

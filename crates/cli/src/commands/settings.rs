@@ -7,7 +7,7 @@ use cetcd_api::{
     Record,
     actions::{
         DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, ModifyEtcdAttributeRequest,
-        ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest,
+        ModifyEtcdConfigurationRequest, ModifyEtcdMaintenanceRequest, ModifyEtcdSettingsRequest,
     },
     structures::{EtcdAutoCompactionSettings, EtcdResources, InstanceConfig},
     values::AutoCompactionMode,
@@ -15,7 +15,7 @@ use cetcd_api::{
 use cetcd_core::desired::kept_history::AUTO;
 
 use crate::{
-    Global,
+    Global, auto_defrag,
     change::{Wait, request_and_wait},
     client::{Client, unless_refused},
     confirm,
@@ -53,6 +53,9 @@ pub struct Settings {
     /// For an attached cluster: whether cetcd's users may read its keys, or also change them
     #[arg(long, value_enum, ignore_case = true, value_name = "ACCESS")]
     allow_keys: Option<Access>,
+    /// For an attached cluster: whether cetcd defragments it in its maintenance window
+    #[arg(long, value_parser = ["on", "off"])]
+    auto_defrag: Option<String>,
     /// CPU cores per member
     #[arg(long, requires = "memory")]
     cpu: Option<u64>,
@@ -147,15 +150,19 @@ fn parse_amounts(text: &str) -> Result<ResourceAmounts, &'static str> {
 pub fn apply(client: &Client, settings: &Settings) -> Result<bool> {
     let ui = client.ui();
     let id = &settings.id;
-    let (attributes, resources, tuning) =
-        (attribute_request(settings), configuration_request(client, settings)?, settings_request(ui, settings)?);
+    let attributes = attribute_request(settings);
+    let resources = configuration_request(client, settings)?;
+    let maintenance = maintenance_request(client, settings);
+    let tuning = settings_request(ui, settings, settings.window.clone().filter(|_| maintenance.is_none()))?;
     if settings.options.parameter_if_given().is_some() {
         let current = unless_refused(client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() }))?;
         let https = current.and_then(|current| current.security_settings.as_ref()?.https);
         settings.options.warn_without_effect(ui, https.unwrap_or(true));
     }
     let count = usize::from(attributes.is_some()) + usize::from(resources.is_some()) + usize::from(tuning.is_some());
-    if count > 1 || settings.name.is_some() || (count > 0 && settings.allow_keys.is_some()) {
+    let without_task = usize::from(settings.allow_keys.is_some()) + usize::from(maintenance.is_some());
+    if count + without_task > 1 || settings.name.is_some() {
+        maintenance.iter().try_for_each(|request| client.check_with_dry_run(request))?;
         settings.allow_keys.iter().try_for_each(|access| client.check_with_dry_run(&access.request(id)))?;
         attributes.iter().try_for_each(|request| client.check_with_dry_run(request))?;
         resources.iter().try_for_each(|request| client.check_with_dry_run(request))?;
@@ -165,13 +172,28 @@ pub fn apply(client: &Client, settings: &Settings) -> Result<bool> {
         confirm::check_name_reuse(client, name, Some(id), || Ok(()))?;
     }
     settings.allow_keys.iter().try_for_each(|access| key_access::set(client, id, *access))?;
+    maintenance.iter().try_for_each(|request| auto_defrag::set(client, request))?;
     // An instance takes one change at a time, so --no-wait applies only to the last.
     let until_done = Wait::at_most(settings.wait.timeout);
     let wait = |is_last: bool| if is_last { &settings.wait } else { &until_done };
     attributes.iter().try_for_each(|request| request_and_wait(client, id, request, wait(count == 1)))?;
     resources.iter().try_for_each(|request| request_and_wait(client, id, request, wait(tuning.is_none())))?;
     tuning.iter().try_for_each(|request| request_and_wait(client, id, request, &settings.wait))?;
-    Ok(count > 0 || settings.allow_keys.is_some())
+    Ok(count + without_task > 0)
+}
+
+fn is_attached(client: &Client, id: &str) -> bool {
+    client.instance(id).is_ok_and(|instance| crate::external::is_external(&instance))
+}
+
+/// The request for an attached cluster. A hosted instance gets its window with its other settings.
+fn maintenance_request(client: &Client, settings: &Settings) -> Option<ModifyEtcdMaintenanceRequest> {
+    let is_wanted = settings.auto_defrag.is_some() || (settings.window.is_some() && is_attached(client, &settings.id));
+    is_wanted.then(|| ModifyEtcdMaintenanceRequest {
+        instance_id: settings.id.clone(),
+        auto_defrag: settings.auto_defrag.as_ref().map(|state| state == "on"),
+        maintenance_window: settings.window.clone(),
+    })
 }
 
 fn attribute_request(settings: &Settings) -> Option<ModifyEtcdAttributeRequest> {
@@ -235,7 +257,7 @@ pub fn compaction_settings(retention: &str) -> EtcdAutoCompactionSettings {
     }
 }
 
-fn settings_request(ui: &Ui, settings: &Settings) -> Result<Option<ModifyEtcdSettingsRequest>> {
+fn settings_request(ui: &Ui, settings: &Settings, window: Option<String>) -> Result<Option<ModifyEtcdSettingsRequest>> {
     let id = &settings.id;
     let request = ModifyEtcdSettingsRequest {
         instance_id: id.into(),
@@ -252,7 +274,7 @@ fn settings_request(ui: &Ui, settings: &Settings) -> Result<Option<ModifyEtcdSet
         storage_class: settings.storage_class.clone(),
         service_annotations: settings.service_annotations.clone(),
         options: settings.options.parameter_with_warnings(ui),
-        maintenance_window: settings.window.clone(),
+        maintenance_window: window,
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
     };
     let unchanged = ModifyEtcdSettingsRequest { instance_id: id.into(), ..Default::default() };
@@ -266,8 +288,8 @@ pub fn run(global: &Global, settings: &Settings) -> Result<()> {
     let id = &settings.id;
     let is_changed = apply(client, settings)?;
     // An attached cluster has no members' settings to print.
-    if is_changed && client.instance(id).is_ok_and(|instance| crate::external::is_external(&instance)) {
-        return Ok(());
+    if is_attached(client, id) {
+        return if is_changed { Ok(()) } else { auto_defrag::print_settings(client, id) };
     }
 
     let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() });

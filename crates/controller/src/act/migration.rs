@@ -134,6 +134,7 @@ async fn separate_from_source(world: &World, subject: &Subject<'_>) -> Result<()
 async fn complete(world: &World, subject: &Subject<'_>) -> Result<()> {
     let mut instance = subject.instance.value.clone();
     (instance.spec.requests.migration, instance.spec.meta.allowed_keys) = (None, None);
+    instance.spec.meta.auto_defrag = false;
     instance.spec.meta.yield_to_archive_obstacle();
     let mut status = status_at_stage(subject, Stage::Finished);
     let exposed: Vec<_> =

@@ -1,4 +1,4 @@
-//! One step of a requested operation, running in the background.
+//! One step of a requested operation or of the upkeep, running in the background.
 
 use cetcd_cluster::{external::ExternalCluster, grant::Grant};
 use cetcd_core::{
@@ -17,6 +17,7 @@ use crate::{Error, Result, error::required, world::snapshot_hold::SnapshotHold};
 
 pub(super) struct Job {
     pub action: Action,
+    pub because: Reason,
     pub started_at: Timestamp,
     /// The generation of the request that it works for.
     generation: u64,
@@ -25,7 +26,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// Starts `action`. Fails unless the owner's open request grants it.
+    /// Starts `action`. Fails unless the owner's open request or consent grants it.
     pub async fn start(
         world: &ExternalWorld,
         hold: &mut SnapshotHold,
@@ -33,6 +34,7 @@ impl Job {
         status: &Status,
         cluster: &ExternalCluster,
         action: &Action,
+        because: Reason,
     ) -> Result<Self> {
         let (id, started_at) = (&instance.id, world.now());
         let external = required(status.external.as_ref(), "the member list")?;
@@ -45,19 +47,36 @@ impl Job {
         } else {
             cluster.targets(&external.serving)
         };
+        let own_target = |ordinal: u32| {
+            let member = external.members.iter().find(|member| member.ordinal == ordinal);
+            required(member.and_then(|member| cluster.target(member.url.as_deref()?)), "the member's URL")
+        };
+        let mut hold_snapshots = || {
+            let busy = || Error::Conflict { what: "the set of running snapshots".to_owned() };
+            hold.take_backend_lock(world.slots(), id, started_at).ok_or_else(busy)
+        };
         let work = match (world.grant(instance, status), action) {
             (Some(Grant::Defragment(handle)), Action::Defragment { ordinal }) => {
-                let member = external.members.iter().find(|member| member.ordinal == *ordinal);
-                let target = member.and_then(|member| cluster.target(member.url.as_deref()?));
-                let target = required(target, "the member's URL")?;
-                let snapshots_wait = hold.take_backend_lock(world.slots(), id, started_at);
-                let busy = || Error::Conflict { what: "the set of running snapshots".to_owned() };
-                let snapshots_wait = snapshots_wait.ok_or_else(busy)?;
+                let target = own_target(*ordinal)?;
+                let snapshots_wait = hold_snapshots()?;
                 async move {
                     let _snapshots_wait = snapshots_wait;
                     handle.defragment(&target).await
                 }
                 .boxed()
+            }
+            (Some(Grant::DefragmentFollower(handle)), Action::Defragment { ordinal }) => {
+                let target = own_target(*ordinal)?;
+                let snapshots_wait = hold_snapshots()?;
+                async move {
+                    let _snapshots_wait = snapshots_wait;
+                    handle.defragment(&target).await
+                }
+                .boxed()
+            }
+            (Some(Grant::MoveLeader(handle)), &Action::MoveLeader { from, id: successor, .. }) => {
+                let leader = own_target(from)?;
+                async move { handle.move_leader(&leader, successor).await }.boxed()
             }
             (Some(Grant::Compact(handle)), Action::Compact) => async move { handle.compact(&through).await }.boxed(),
             (Some(Grant::Disarm(handle)), Action::DisarmSpace | Action::DisarmCorrupt) => {
@@ -66,7 +85,7 @@ impl Job {
             _ => return Err(Error::NotGranted { action: action.name() }),
         };
         let running = world.spawn(id, async move { Ok(work.await?) }).await?;
-        Ok(Self { action: action.clone(), started_at, generation: instance.generation, running, result: None })
+        Ok(Self { action: action.clone(), because, started_at, generation: instance.generation, running, result: None })
     }
 
     /// Collects the result if there is one, and describes the job for the planner.
@@ -86,12 +105,16 @@ impl Job {
         self.result.as_ref()?.as_ref().err()
     }
 
+    pub fn failure(&self) -> Option<Reason> {
+        self.error().map(|error| Reason::quoting(&error.to_string()))
+    }
+
     /// The progress of the request after this finished job, or `None` if the request was cancelled. A failed step is not
     /// retried: the owner decides whether to ask again.
     pub fn progress(&self, instance: &Instance, status: &Status) -> Option<OperationProgress> {
         let operation = Operation::in_progress(instance, status).filter(|open| open.generation == self.generation)?;
-        match self.error() {
-            Some(error) => Some(operation.failed_progress(status, Reason::quoting(&error.to_string()))),
+        match self.failure() {
+            Some(reason) => Some(operation.failed_progress(status, reason)),
             None => operation.progress_after(status, &self.action),
         }
     }

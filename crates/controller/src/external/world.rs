@@ -69,9 +69,16 @@ impl ExternalWorld {
         self.0.clusters()
     }
 
-    /// The only way to change the cluster. Returns `None` unless its owner has an open request.
+    /// The only way to change the cluster. Returns `None` unless its owner has an open request, or consents to the
+    /// recorded step of the upkeep.
     pub fn grant(&self, instance: &Instance, status: &Status) -> Option<Grant> {
-        GrantIssuer::new(Arc::clone(&self.0.admin)).for_request(instance, status)
+        let issuer = GrantIssuer::new(Arc::clone(&self.0.admin));
+        issuer.for_request(instance, status).or_else(|| issuer.for_upkeep(instance, status))
+    }
+
+    /// Asks the storage, because the recorded health of a clone is the original's until the first probe.
+    pub fn is_possible_clone(&self) -> bool {
+        self.0.backups.is_possible_clone()
     }
 
     /// Runs `work` in the background while this control plane leads. Dropping the handle aborts it.

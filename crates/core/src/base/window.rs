@@ -2,7 +2,11 @@
 
 use std::str::FromStr;
 
-use jiff::{Timestamp, civil::Time, tz::TimeZone};
+use jiff::{
+    Timestamp,
+    civil::{Date, Time},
+    tz::TimeZone,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
@@ -37,6 +41,16 @@ impl Window {
         let time = moment.to_zoned(self.zone.clone()).time();
         if self.from < self.to { self.from <= time && time < self.to } else { self.from <= time || time < self.to }
     }
+
+    /// The day on which the window opened, if it contains the moment. It identifies one opening, even if daylight saving
+    /// time skips or repeats the start.
+    pub fn opening_day(&self, moment: Timestamp) -> Option<Date> {
+        if !self.contains(moment) {
+            return None;
+        }
+        let local = moment.to_zoned(self.zone.clone());
+        if self.from <= local.time() { Some(local.date()) } else { local.date().yesterday().ok() }
+    }
 }
 
 impl Default for Window {
@@ -65,6 +79,11 @@ impl OwnWindow {
     /// Whether the window contains the moment. Always false if this machine does not know the time zone.
     pub fn contains(&self, moment: Timestamp) -> bool {
         self.window().is_ok_and(|window| window.contains(moment))
+    }
+
+    /// See [`Window::opening_day`].
+    pub fn opening_day(&self, moment: Timestamp) -> Option<Date> {
+        self.window().ok()?.opening_day(moment)
     }
 
     fn window(&self) -> Result<Window, ParseError> {
@@ -99,6 +118,14 @@ mod tests {
     fn a_window_may_go_over_midnight() {
         assert!(within("22:30-01:00", "2026-11-23T23:00:00Z") && within("22:30-01:00", "2026-11-23T00:59:00Z"));
         assert!(!within("22:30-01:00", "2026-11-23T12:00:00Z"));
+    }
+
+    #[test]
+    fn one_opening_has_one_day_across_midnight() {
+        let window = Window::parse("22:30-01:00", "UTC").unwrap();
+        let day = |moment: &str| window.opening_day(moment.parse().unwrap()).map(Date::day);
+        let moments = ["2026-11-23T22:30:00Z", "2026-11-24T00:59:00Z", "2026-11-24T01:00:00Z", "2026-11-24T23:00:00Z"];
+        assert_eq!(moments.map(day), [Some(23), Some(23), None, Some(24)]);
     }
 
     #[test]

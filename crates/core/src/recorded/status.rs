@@ -160,12 +160,16 @@ pub struct Status {
     /// The latest series of faults that interrupted a member or the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interruptions: Option<Box<Interruptions>>,
-    /// When a member was last defragmented. It is written before the defragmentation.
+    /// When a member was last defragmented. It is written before the defragmentation, or after it if the cluster is
+    /// attached.
     #[serde(default)]
     pub defragmented_at: Option<Timestamp>,
     /// The defragmentation that may be running. It is recorded because etcd continues it when its job is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defragmenting: Option<Defragmenting>,
+    /// The latest automatic defragmentation of an attached cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upkeep: Option<Box<crate::recorded::upkeep::Upkeep>>,
     /// Whether the cluster has a quorum, and whether a recovery is running if it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,

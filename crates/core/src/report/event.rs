@@ -213,6 +213,8 @@ kinds! {
     Compacted,
     /// A member's database was defragmented.
     Defragmented,
+    /// The automatic defragmentation of an attached cluster was given up until the next maintenance window.
+    UpkeepStopped,
     /// An etcd alarm was disarmed.
     AlarmDisarmed,
     /// The number of keys fell sharply. The reason has the command that lists the deletions.

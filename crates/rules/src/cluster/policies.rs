@@ -41,4 +41,13 @@ impl Policies {
             None => self.window.as_ref().is_some_and(|window| window.contains(now)),
         }
     }
+
+    /// Whether both moments lie in the same opening of the instance's maintenance window.
+    pub fn in_same_maintenance_window(&self, spec: &Spec, earlier: Timestamp, now: Timestamp) -> bool {
+        let opening_day = |moment| match &spec.meta.window {
+            Some(own) => own.opening_day(moment),
+            None => self.window.as_ref()?.opening_day(moment),
+        };
+        opening_day(now).is_some_and(|day| opening_day(earlier) == Some(day))
+    }
 }

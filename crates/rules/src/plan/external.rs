@@ -1,4 +1,4 @@
-//! The rules for external clusters. Only an operation that the owner requested leads to a change of the cluster.
+//! The rules that carry out the requests of an external cluster's owner.
 
 use cetcd_core::{
     base::{clock::has_elapsed, quorum::survives_another_failure},

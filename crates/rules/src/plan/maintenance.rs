@@ -66,8 +66,13 @@ pub(super) fn next_to_defragment<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberR
     due_for_defragmentation(inputs).into_iter().find(|(_, member)| !member.leads() && !inputs.observed.snapshot_running)
 }
 
+/// Whether the pause after the last defragmentation still lasts.
+pub(crate) fn is_pausing_between_members(inputs: &Inputs<'_>) -> bool {
+    inputs.status.defragmented_at.is_some_and(|at| !has_elapsed(at, PAUSE_BETWEEN_MEMBERS, inputs.now))
+}
+
 fn due_for_defragmentation<'a>(inputs: &Inputs<'a>) -> Vec<(&'a MemberRecord, &'a ObservedMember)> {
-    let settles = inputs.status.defragmented_at.is_some_and(|at| !has_elapsed(at, PAUSE_BETWEEN_MEMBERS, inputs.now));
+    let settles = is_pausing_between_members(inputs);
     let serving = inputs.serving_voters();
     if serving.len() < inputs.status.members.len() || !inputs.can_spare_voter() {
         return Vec::new();

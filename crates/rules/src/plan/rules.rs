@@ -8,7 +8,7 @@ use super::{
     Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, connections, cordon, corrupt, creation, defragment,
     deletion, diverged, downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration,
     nodes, objects, peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink,
-    space, unresponsive,
+    space, unresponsive, upkeep,
 };
 
 /// The clusters that a rule applies to.
@@ -18,7 +18,7 @@ pub enum Scope {
     Any,
     /// Only clusters whose members cetcd runs.
     Hosted,
-    /// Only external clusters. The rule changes a cluster only to carry out a request of its owner.
+    /// Only external clusters. The rule changes a cluster only at its owner's request, or with the owner's consent.
     External,
 }
 
@@ -597,6 +597,13 @@ pub const RULES: &[Rule] = &[
         "Defragmenting, compacting or disarming an alarm of an external cluster, as its owner requested.",
         "按所有者的请求，为外部集群整理碎片、压缩历史版本或解除告警。",
         external::run_operation,
+    ),
+    rule(
+        upkeep::RULE,
+        External,
+        "Defragmenting an external cluster during its maintenance window, as its owner allowed.",
+        "经所有者同意，在维护时段内为外部集群整理碎片。",
+        upkeep::next_step,
     ),
     // After every other rule that moves the leadership, or they would undo each other.
     rule(

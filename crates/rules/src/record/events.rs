@@ -37,12 +37,19 @@ pub fn for_status_change(before: &Status, after: &Status, observed: &Observed, n
         }
     }
     events.extend(sickness::latency_event(&before.sickness, &after.sickness, observed.signs.latency.as_ref(), now));
+    events.extend(upkeep_stopped_event(before, after, now));
     if before.shown_phase() != after.shown_phase() {
         let level = if after.phase == Phase::Abnormal { Level::Warning } else { Level::Info };
         let words = format!("{} → {}", state_label(before), state_label(after));
         events.push(Event::new(EventKind::StatusChanged, now).level(level).detail(words));
     }
     events
+}
+
+fn upkeep_stopped_event(before: &Status, after: &Status, now: Timestamp) -> Option<Event> {
+    let reason = after.upkeep.as_ref()?.stop_reason()?;
+    let was_open = before.upkeep.as_ref()?.is_open();
+    was_open.then(|| Event::new(EventKind::UpkeepStopped, now).level(Level::Warning).reason(reason.clone()))
 }
 
 /// The phase, with the health in place of `abnormal`.

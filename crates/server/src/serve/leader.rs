@@ -124,7 +124,7 @@ impl Leader {
             Arc::clone(&service.monitor),
             Arc::clone(&self.world.leadership),
             Arc::clone(&self.world.clock),
-            Arc::new(move || !tenure.must_writes_wait(true) && tenure.rights().prefix.is_none()),
+            Arc::new(move || !tenure.is_possible_clone()),
         ))
     }
 

@@ -3,6 +3,7 @@
 mod attach;
 mod check;
 mod handshake;
+mod maintenance;
 pub(crate) mod members;
 pub(crate) mod scope;
 mod v2;

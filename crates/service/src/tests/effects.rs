@@ -187,7 +187,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     if action == "ReleaseEtcdInstance" {
         release::make_releasable(&world.bench, &world.id).await;
     }
-    if ["StartEtcdMigration", "ModifyEtcdKeyAccess"].contains(&action) {
+    if ["StartEtcdMigration", "ModifyEtcdKeyAccess", "ModifyEtcdMaintenance"].contains(&action) {
         states::enter(&world, cetcd_api::State::External).await;
     }
     if action == "DeleteEtcdBackups" {
@@ -215,6 +215,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "AutoCompactionSettings" => history("5m"),
         "InstanceConfig.Size" => json!({ "InstanceConfig": { "Size": 5 } }),
         "AutoUpgrade" => json!({ "AutoUpgrade": "patch" }),
+        "AutoDefrag" => json!({ "AutoDefrag": true }),
         "KeepHourly" | "KeepDaily" | "KeepWeekly" => json!({ parameter: 0 }),
         "BackupSettings.MaxBackupCount" => schedule(3600, 2),
         "BackupSettings.BackupInterval" => schedule(60, 3),

@@ -55,13 +55,14 @@ pub(super) async fn send(bench: &Bench, id: &InstanceId, action: &str, parameter
 }
 
 /// The changing actions that are not refused outright. Add one only if it cannot change an external cluster, or if it is the
-/// owner's request for one specific change.
+/// owner's request for, or consent to, one specific change.
 const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcdMigration \
     DeleteEtcdArchive DeleteEtcdBackups DisableEtcdArchive EnableEtcdArchive VerifyEtcdArchive \
     CompactEtcdHistory CreateEtcdSilence CreateEtcdSnapshot CreateEtcdSnapshotPolicy \
     DefragmentEtcdMembers DeleteEtcdInstance DeleteEtcdKey DeleteEtcdSilence DeleteEtcdSnapshot DeleteEtcdSnapshotPolicy \
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \
     ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention RestoreEtcdSnapshot RevokeEtcdLease \
+    ModifyEtcdMaintenance \
     ModifyEtcdKeyAccess ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
@@ -164,9 +165,40 @@ async fn requested_operations_get_a_task() {
 }
 
 #[tokio::test]
+async fn consent_to_the_upkeep_needs_no_task_and_names_obstacles() {
+    let (bench, id) = attached().await;
+    let modify = |consent: Value, window: Value| {
+        send(&bench, &id, "ModifyEtcdMaintenance", json!({ "AutoDefrag": consent, "MaintenanceWindow": window }))
+    };
+    assert!(!bench.instance(&id).await.spec.meta.auto_defrag);
+
+    refusal(modify(json!(true), json!("at night")).await, Code::InvalidParameterParam);
+    assert!(!bench.instance(&id).await.spec.meta.auto_defrag);
+
+    let warnings = modify(json!(true), Value::Null).await.unwrap()["Response"]["Warnings"].to_string();
+    assert!(warnings.contains("three voting members") && warnings.contains("no usable snapshot"), "{warnings}");
+
+    modify(Value::Null, json!("01:00-02:00")).await.unwrap();
+    let described = send(&bench, &id, "DescribeEtcdAttachment", json!({})).await.unwrap();
+    assert_eq!(described["Response"]["AutoDefrag"], true);
+    assert_eq!(described["Response"]["MaintenanceWindow"], "01:00-02:00");
+
+    modify(json!(false), Value::Null).await.unwrap();
+    let instance = bench.instance(&id).await;
+    assert!(!instance.spec.meta.auto_defrag && instance.spec.meta.window.is_some());
+    assert_eq!(instance.generation, 1);
+}
+
+#[tokio::test]
 async fn actions_for_external_clusters_refuse_a_hosted_instance() {
     let (bench, id) = settled().await;
-    for action in ["DescribeEtcdAttachment", "DisarmEtcdAlarm", "ModifyEtcdAttachment", "ModifyEtcdKeyAccess"] {
+    for action in [
+        "DescribeEtcdAttachment",
+        "DisarmEtcdAlarm",
+        "ModifyEtcdAttachment",
+        "ModifyEtcdKeyAccess",
+        "ModifyEtcdMaintenance",
+    ] {
         refusal(send(&bench, &id, action, json!({})).await, Code::UnsupportedOperation);
     }
 }

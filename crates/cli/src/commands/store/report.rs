@@ -57,6 +57,14 @@ pub(super) async fn report(ui: &Ui, dir: &Path, storage: Option<&dyn ObjectStore
                 instance.id
             );
         }
+        if instance.spec.meta.auto_defrag {
+            inform!(
+                ui,
+                "  The copy allows its automatic defragmentation. If you took that back later, run: cetcd settings {} \
+                 --auto-defrag off",
+                instance.id
+            );
+        }
         let differs = instance.spec.hosting.is_process() && found != recorded;
         if is_released(dir, &instance.id) {
             inform!(

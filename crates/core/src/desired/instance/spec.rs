@@ -92,6 +92,9 @@ pub struct Meta {
     /// The owner's choice of access to the keys of an attached cluster. Read it through [`Spec::allowed_keys`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_keys: Option<KeyAccess>,
+    /// Whether the owner of an attached cluster consents to its automatic defragmentation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_defrag: bool,
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
@@ -229,7 +232,7 @@ pub enum Hosting {
     Process,
     /// As pods.
     Kubernetes(OnKubernetes),
-    /// Somewhere else. cetcd changes the cluster only when its owner requests an operation.
+    /// Somewhere else. cetcd changes the cluster only at its owner's request, or with [`Meta::auto_defrag`].
     External(Box<Attachment>),
 }
 

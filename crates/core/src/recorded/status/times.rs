@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Status;
-use crate::base::clock::Boot;
+use crate::{base::clock::Boot, recorded::upkeep::Upkeep};
 
 /// Two readings of the boot time differ by less than this, unless the clock was set.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
@@ -98,6 +98,7 @@ impl Status {
         let own = own.chain(self.rotation.retirement.as_mut().map(|retirement| &mut retirement.since));
         let own = own.chain(self.interruptions.iter_mut().flat_map(|series| [&mut series.since, &mut series.last]));
         let own = own.chain(self.sickness.timestamps_mut());
+        let own = own.chain(self.upkeep.as_deref_mut().into_iter().flat_map(Upkeep::timestamps_mut));
         let own = own.chain(self.deletion.as_mut().and_then(|deletion| deletion.down_since.as_mut()));
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }

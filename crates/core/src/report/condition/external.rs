@@ -39,16 +39,16 @@ impl ConditionKind {
                 "若原因中提到链路故障，请检查相关成员之间的网络。否则请在该成员所在的主机上查看其日志，并检查那里的负载和磁盘。",
             ),
             Self::SpaceLeft => Text::new(
-                "Delete keys, or raise `--quota-backend-bytes` on the members. Then run `cetcd compact ID`, `cetcd defrag ID` and `cetcd disarm ID NOSPACE`, in that order.",
-                "请删除部分键，或调高各成员的 `--quota-backend-bytes`，然后依次执行 `cetcd compact ID`、`cetcd defrag ID` 和 `cetcd disarm ID NOSPACE`。",
+                "Delete keys, or raise `--quota-backend-bytes` on the members. Then run `cetcd compact ID`, `cetcd defrag ID` and `cetcd disarm ID NOSPACE`, in that order. If history fills the database, set etcd's `--auto-compaction-retention`.",
+                "请删除部分键，或调高各成员的 `--quota-backend-bytes`，然后依次执行 `cetcd compact ID`、`cetcd defrag ID` 和 `cetcd disarm ID NOSPACE`。若数据库主要被历史版本占用，请设置 etcd 的 `--auto-compaction-retention`。",
             ),
             Self::QuotaLeft => Text::new(
-                "Writes are rejected once the quota is reached. Delete keys and run `cetcd compact ID` and `cetcd defrag ID`, or raise `--quota-backend-bytes` on the members.",
-                "配额用尽后将无法写入。请删除部分键并执行 `cetcd compact ID` 和 `cetcd defrag ID`，或调高各成员的 `--quota-backend-bytes`。",
+                "Writes are rejected once the quota is reached. Delete keys and run `cetcd compact ID` and `cetcd defrag ID`, or raise `--quota-backend-bytes` on the members. If history fills the database, set etcd's `--auto-compaction-retention`.",
+                "配额用尽后将无法写入。请删除部分键并执行 `cetcd compact ID` 和 `cetcd defrag ID`，或调高各成员的 `--quota-backend-bytes`。若数据库主要被历史版本占用，请设置 etcd 的 `--auto-compaction-retention`。",
             ),
             Self::Fragmentation => Text::new(
-                "cetcd defragments an external cluster only on request. Run `cetcd defrag ID` at a quiet time, because each member stops serving while it is defragmented.",
-                "cetcd 只在收到请求时才为外部集群整理碎片。成员在整理期间无法提供服务，请在业务低峰期执行 `cetcd defrag ID`。",
+                "Run `cetcd defrag ID` at a quiet time, because each member stops serving while it is defragmented. cetcd does that by itself in the maintenance window only with `cetcd settings ID --auto-defrag on`.",
+                "成员在整理期间无法提供服务，请在业务低峰期执行 `cetcd defrag ID`。只有执行过 `cetcd settings ID --auto-defrag on`，cetcd 才会在维护时段内自动整理。",
             ),
             Self::DataConsistent => Text::new(
                 "Find the members whose data differs with `etcdctl endpoint hashkv --cluster`, and replace them. Then run `cetcd disarm ID CORRUPT`.",

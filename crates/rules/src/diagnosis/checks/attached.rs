@@ -6,8 +6,13 @@ pub(crate) mod tests;
 use cetcd_core::{
     Status,
     desired::external::Attachment,
-    observed::survey::{Contact, Reply, Survey},
-    recorded::{backup::Snapshot, external::ExternalMember, lineage::detection::History, status::MemberPhase},
+    observed::{
+        ObservedMember,
+        survey::{Contact, Reply, Survey},
+    },
+    recorded::{
+        backup::Snapshot, external::ExternalMember, lineage::detection::History, status::MemberPhase, upkeep::Upkeep,
+    },
     report::finding::{Finding, Verdict},
     report::{
         advisory,
@@ -24,7 +29,7 @@ use super::{
     sickness,
     space::{fragmented_members, quota_steps_finding, raised_quota_step, reached_quota_step},
 };
-use crate::cluster::inputs::Inputs;
+use crate::{changes::upkeep::why_blocked, cluster::inputs::Inputs};
 
 /// The limit for the snapshots that a condition names.
 const MAX_NAMED_SNAPSHOTS: usize = 10;
@@ -61,7 +66,58 @@ pub fn conditions(inputs: &Inputs<'_>, surveyed: &SurveyResult<'_>) -> Vec<Condi
     for (kind, finding) in findings {
         finding.record(kind, &mut all, now);
     }
+
+    let history = history_fact(inputs, surveyed);
+    for kind in [ConditionKind::SpaceLeft, ConditionKind::QuotaLeft] {
+        replace_note(&mut all, kind, |fact| matches!(fact, Fact::MostVersionsAreHistory { .. }), history.clone());
+    }
     all
+}
+
+/// Returns the conditions of `inputs.status`, in which `Fragmentation` also describes the automatic defragmentation.
+pub fn conditions_with_upkeep(inputs: &Inputs<'_>, obstacles: &Reason) -> Vec<Condition> {
+    let mut all = inputs.status.conditions.clone();
+    let is_note = |fact: &Fact| !matches!(fact, Fact::MostlyFreePages { .. });
+    replace_note(&mut all, ConditionKind::Fragmentation, is_note, describe_upkeep(inputs, obstacles));
+    all
+}
+
+fn describe_upkeep(inputs: &Inputs<'_>, obstacles: &Reason) -> Reason {
+    let last = inputs.status.upkeep.as_deref();
+    if !inputs.instance.spec.meta.auto_defrag {
+        return Reason::default();
+    }
+    if last.is_some_and(Upkeep::is_open) {
+        return Fact::UpkeepRunning.into();
+    }
+
+    let stopped = last.and_then(Upkeep::stop_reason).map(|because| Fact::UpkeepStopped { because: because.clone() });
+    let because = why_blocked(inputs, obstacles);
+    let next = if because.is_empty() { Fact::UpkeepScheduled } else { Fact::UpkeepBlocked { because } };
+    Reason::from(stopped).and(next)
+}
+
+/// Replaces the facts that `is_note` accepts with `note`, if the condition fails. A condition that could not be checked
+/// still has its earlier note.
+fn replace_note(all: &mut [Condition], kind: ConditionKind, is_note: fn(&Fact) -> bool, note: impl Into<Reason>) {
+    if let Some(condition) = all.iter_mut().find(|one| one.kind == kind && !one.holds) {
+        let kept: Reason = condition.reason.facts().iter().filter(|fact| !is_note(fact)).cloned().collect();
+        condition.reason = kept.and(note);
+    }
+}
+
+/// Reports that history fills the database. The latest snapshot has the counts, so the cluster needs no request. It
+/// counts only while its size is near the size in use: otherwise a compaction or many writes have followed.
+fn history_fact(inputs: &Inputs<'_>, surveyed: &SurveyResult<'_>) -> Option<Fact> {
+    let taken = surveyed.snapshots.iter().filter(|one| one.contents.is_some() && !one.rebuilt);
+    let latest = taken.max_by_key(|one| one.taken_at())?;
+    let contents = latest.contents.as_ref().filter(|contents| contents.cluster_id == surveyed.attachment.cluster_id)?;
+    let keys = latest.live_keys?;
+
+    let serving = inputs.observed.members.iter().filter_map(ObservedMember::serving);
+    let in_use = serving.map(|serving| serving.database_bytes_in_use).max()?;
+    let is_current = (contents.bytes / 2..=contents.bytes.saturating_mul(2)).contains(&in_use);
+    (is_current && contents.keys / 2 > keys).then_some(Fact::MostVersionsAreHistory { versions: contents.keys, keys })
 }
 
 /// Returns the conditions that follow from `survey` alone. `inputs.status` must have the members of that survey.

@@ -18,6 +18,8 @@ use crate::{
     testing::{PlannerFixture, at, policies_with_open_window},
 };
 
+mod upkeep;
+
 type World = (Instance, Status, Observed);
 
 #[derive(Debug, Clone, Copy)]
@@ -187,7 +189,18 @@ fn defragmentation_waits_briefly_for_a_member_then_fails() {
 #[test]
 fn only_reviewed_rules_apply_to_external_clusters() {
     let names: Vec<_> = RULES.iter().filter(|rule| rule.scope != Scope::Hosted).map(|rule| rule.name).collect();
-    assert_eq!(names, ["observe", "detach", "finish-job", "await-maintenance", "backup-policy", "operate-external"]);
+    assert_eq!(
+        names,
+        [
+            "observe",
+            "detach",
+            "finish-job",
+            "await-maintenance",
+            "backup-policy",
+            "operate-external",
+            "defragment-external"
+        ]
+    );
 }
 
 #[test]

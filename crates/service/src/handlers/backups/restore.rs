@@ -339,6 +339,7 @@ impl Service {
                 deletion_protection: false,
                 delete_backups: false,
                 allowed_keys: None,
+                auto_defrag: false,
                 charge: base.meta.charge.for_copy(there.now),
                 ..base.meta
             },

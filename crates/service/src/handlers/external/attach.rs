@@ -12,6 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
+    base::window::OwnWindow,
     desired::{
         external::{Attachment, FIRST_SNAPSHOT, VPC_ID},
         instance::{DEFAULT_SIZE, Hosting, Spec},
@@ -130,7 +131,8 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 if has_fallen || current.cluster_id != attachment.cluster_id {
                     txn = self.accept_loss_txn(context, &stored.value).await?;
                 }
-                // Turn key access off, because the owner allowed it for the previous cluster's keys.
+                // The owner allowed key access and the upkeep for the previous cluster.
+                instance.spec.meta.auto_defrag = false;
                 instance.spec.meta.allowed_keys = instance.spec.meta.allowed_keys.and(Some(KeyAccess::Off));
             }
             // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
@@ -169,6 +171,8 @@ impl Handler<DescribeEtcdAttachment> for Service {
             ca_expires_at: attachment.ca.map(|validity| format_api_time(validity.until)),
             allow_keys: instance.spec.allowed_keys().map(key_access::to_wire),
             key_access: Some(key_access::to_wire(self.key_access_to(context, &request.instance_id))),
+            auto_defrag: Some(instance.spec.meta.auto_defrag),
+            maintenance_window: Some(instance.spec.meta.window.as_ref().map_or("", OwnWindow::as_str).to_owned()),
         })
     }
 }

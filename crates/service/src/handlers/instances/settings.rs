@@ -244,7 +244,7 @@ impl Settings {
 }
 
 /// Parses an instance's own maintenance window. An empty text means none.
-fn parse_maintenance_window(text: &str) -> Result<Option<OwnWindow>, Error> {
+pub(crate) fn parse_maintenance_window(text: &str) -> Result<Option<OwnWindow>, Error> {
     (!text.is_empty()).then(|| OwnWindow::parse(text)).transpose().map_err(|_| {
         refusal!(
             InvalidParameterParam,

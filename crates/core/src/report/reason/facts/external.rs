@@ -35,6 +35,34 @@ macro_rules! with_external_facts { ($($other:tt)+) => { with_restored_facts! {
         / "cetcd 连接所用的客户端证书有效期至 {until}",
     AttachedCaExpiry { until: Timestamp }
         "the cluster's CA certificate is valid only until {until}" / "集群的 CA 证书有效期至 {until}",
+    MostVersionsAreHistory { versions: u64, keys: u64 }
+        "most key versions in the latest snapshot are history (versions: {versions}, keys: {keys}). cetcd never compacts an attached cluster by itself, so set etcd's `--auto-compaction-retention` on the members"
+        / "最新快照中的键版本大多是历史版本（版本数：{versions}，键数：{keys}）。cetcd 不会自行压缩接入的集群，请在各成员上设置 etcd 的 `--auto-compaction-retention`",
+
+    // The upkeep of external clusters.
+    UpkeepScheduled "cetcd will defragment it in the next maintenance window" / "cetcd 将在下一个维护时段内整理碎片",
+    UpkeepRunning "the automatic defragmentation is under way" / "自动碎片整理正在进行",
+    UpkeepBlocked { because: Reason }
+        "the automatic defragmentation cannot start: {because}" / "自动碎片整理无法开始：{because}",
+    UpkeepStopped { because: Reason }
+        "the last automatic defragmentation stopped: {because}" / "上一次自动碎片整理已中止：{because}",
+    NoMaintenanceWindow "there is no maintenance window" / "未设置维护时段",
+    MaintenanceWindowClosed "the maintenance window has closed" / "维护时段已结束",
+    FewerThanThreeVoters "the cluster is not known to have three voting members" / "未能确认集群至少有三个投票成员",
+    NoRecentSnapshot "the cluster has no usable snapshot from the last 24 hours" / "集群在最近 24 小时内没有可用的快照",
+    AttachedTwice "another instance is attached to a cluster with the same ID" / "另一个实例接入了 ID 相同的集群",
+    ServiceMayBeClone "this service may be a clone of one that is still running" / "此服务可能是另一个仍在运行的服务的克隆",
+    LossNotAccepted "the cluster has lost data, and the loss has not been accepted" / "集群丢失了数据，且这次丢失尚未被接受",
+    NotHealthyVoter { ordinal: u32 }
+        "member {ordinal} is not known to be a healthy voting member" / "未能确认成员 {ordinal} 是健康的投票成员",
+    AlarmsNotClear "the cluster has an alarm, or its alarms cannot be read" / "集群存在告警，或无法读取其告警",
+    NoAgreedLeader "the members do not agree on a leader" / "各成员对 Leader 的判断不一致",
+    LeadershipReturned { ordinal: u32 }
+        "member {ordinal} is the leader although the leadership was already transferred once"
+        / "已转移过一次 Leader，但成员 {ordinal} 仍是 Leader",
+    StepOutcomeUnknown
+        "the outcome of a step is unknown, for example because cetcd was restarted"
+        / "某个步骤的结果未知，例如 cetcd 在此期间重启过",
 
     // Migration.
     JoinsSource { ordinal: u32 }

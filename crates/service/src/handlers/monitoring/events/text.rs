@@ -168,6 +168,10 @@ fn message_template(event: &Event) -> Text<&'static str> {
         },
         EventKind::Compacted => Text::new("History was compacted to free space.", "已压缩历史版本以释放空间。"),
         EventKind::Defragmented => Text::new("{member} was defragmented.", "已对 {member} 整理碎片。"),
+        EventKind::UpkeepStopped => Text::new(
+            "The automatic defragmentation stopped until the next maintenance window.",
+            "自动碎片整理已中止，将在下一个维护时段重试。",
+        ),
         EventKind::AlarmDisarmed => Text::new("The {} alarm was disarmed.", "已解除告警 {}。"),
         EventKind::BackupTaken => Text::new("The snapshot {} was saved.", "快照 {} 已保存。"),
         EventKind::BackupFailed => Text::new("The snapshot {} could not be taken.", "快照 {} 创建失败。"),
