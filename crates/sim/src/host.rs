@@ -82,6 +82,8 @@ pub(crate) struct Host {
     pub rewound_to: Option<i64>,
     /// The revision at which that cluster was compacted.
     pub compacted_to: i64,
+    /// The defragmentations so far, in scenarios that check them.
+    pub defragmentations: Option<Vec<crate::attached_upkeep::Defragmentation>>,
     /// The instances whose members are marked as released.
     pub released: BTreeSet<InstanceId>,
     /// The instances whose deletion keeps the data. Their writes end when their endpoint closes.

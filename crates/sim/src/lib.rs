@@ -24,6 +24,7 @@
 
 pub mod ageing;
 pub mod archives;
+pub mod attached_upkeep;
 mod audit;
 mod by_hand;
 mod client;

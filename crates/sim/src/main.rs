@@ -11,6 +11,7 @@
 //! - `--jobs`: jobs that hang, and full disks
 //! - `--deletions`: deleted Kubernetes objects and instances
 //! - `--unmanaged`: attached and released clusters
+//! - `--attached-upkeep`: the automatic defragmentation of attached clusters
 //! - `--migrations`: migrations of attached clusters
 //! - `--divergence`: members that lack a write
 //! - `--archives`: weeks of an archive
@@ -26,7 +27,7 @@ use std::{
 };
 
 use cetcd_sim::{
-    PlantedFlaw, archives,
+    PlantedFlaw, archives, attached_upkeep,
     dead_ends::{self, PlantedBug},
     deletions, divergence, jobs, migration, planned, replicas,
     scenario::{self, Options},
@@ -34,7 +35,7 @@ use cetcd_sim::{
     sickness, storage, unmanaged, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --advice A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --advice A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --attached-upkeep A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
             }
             "--migrations" => return run_seeds(seeds, "migrations and cut links", migration::run),
             "--unmanaged" => return run_seeds(seeds, "attached and released clusters", unmanaged::run),
+            "--attached-upkeep" => return run_seeds(seeds, "fragmented attached clusters", attached_upkeep::run),
             "--archives" => {
                 return run_seeds(seeds, "an archive", |seed, counts| {
                     archives::run(seed, archives::Bug::None, counts)?;

@@ -71,10 +71,15 @@ pub fn sim_with_attached_cluster(seed: u64) -> Result<(Sim, Scheduler, InstanceI
 }
 
 fn attach(seed: u64) -> Result<Scenario, String> {
+    attach_one_of(seed, &[1, 3])
+}
+
+/// Attaches a running cluster that has one of these sizes.
+pub(crate) fn attach_one_of(seed: u64, sizes: &[u8]) -> Result<Scenario, String> {
     let sim = Sim::new(seed, PlantedFlaw::None, false);
     let world = sim.world();
     let id = InstanceId::generate(world.entropy.as_ref());
-    let size = sim.state().rng.pick(&[1, 3]).unwrap_or(1);
+    let size = sim.state().rng.pick(sizes).unwrap_or(1);
     let ca = world.issuer.create_ca("source", world.clock.now()).map_err(|error| error.to_string())?;
     start_source(&sim, &id, size, &ca)?;
     let attachment = Attachment {
@@ -99,7 +104,9 @@ fn attach(seed: u64) -> Result<Scenario, String> {
 }
 
 /// Returns a check that the current members keep running with their data, in the same cluster.
-fn untouched_cluster_check(scenario: &Scenario) -> impl Fn(&State, &InstanceId) -> Result<(), String> + use<> {
+pub(crate) fn untouched_cluster_check(
+    scenario: &Scenario,
+) -> impl Fn(&State, &InstanceId) -> Result<(), String> + use<> {
     let describe = |state: &State, id: &InstanceId| {
         let members: Vec<_> =
             state.host.members_of(id).map(|(_, member)| (member.is_running(), member.has_data())).collect();

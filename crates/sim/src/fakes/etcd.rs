@@ -585,6 +585,7 @@ impl ClusterAdmin for SimEtcd {
             let id = &target.instance;
             let (up, voters) = (state.host.connected_voters(id, state.now).len(), state.host.clusters[id].voters());
             let lacks = voters > 1 && up <= quorum(voters);
+            state.note_defragmentation(id, ordinal);
             // The reconciler may have observed again since it started the job. It is not blamed for a fault after the
             // decision.
             let was_known = state.host.faulted.get(id) < state.host.slow.decided.get(id);
