@@ -619,6 +619,8 @@ export interface DescribeEtcdAttachmentResponse {
   CaExpiresAt?: string | null
   AllowKeys?: string | null
   KeyAccess?: string | null
+  AutoDefrag?: boolean | null
+  MaintenanceWindow?: string | null
   RequestId: string
 }
 
@@ -1747,6 +1749,20 @@ export interface ModifyEtcdKeyAccessResponse {
   RequestId: string
 }
 
+export interface ModifyEtcdMaintenanceRequest {
+  InstanceId: string
+  AutoDefrag?: boolean | null
+  MaintenanceWindow?: string | null
+  DryRun?: boolean | null
+}
+
+export interface ModifyEtcdMaintenanceResponse {
+  AutoDefrag: boolean
+  MaintenanceWindow: string
+  Warnings?: string[] | null
+  RequestId: string
+}
+
 export interface ModifyEtcdSettingsRequest {
   InstanceId: string
   DiskSize?: number | null
@@ -2364,6 +2380,7 @@ export interface Actions {
   ModifyEtcdAttribute: { request: ModifyEtcdAttributeRequest; response: ModifyEtcdAttributeResponse }
   ModifyEtcdConfiguration: { request: ModifyEtcdConfigurationRequest; response: ModifyEtcdConfigurationResponse }
   ModifyEtcdKeyAccess: { request: ModifyEtcdKeyAccessRequest; response: ModifyEtcdKeyAccessResponse }
+  ModifyEtcdMaintenance: { request: ModifyEtcdMaintenanceRequest; response: ModifyEtcdMaintenanceResponse }
   ModifyEtcdSettings: { request: ModifyEtcdSettingsRequest; response: ModifyEtcdSettingsResponse }
   ModifyEtcdSnapshotPolicy: { request: ModifyEtcdSnapshotPolicyRequest; response: ModifyEtcdSnapshotPolicyResponse }
   ModifyEtcdSnapshotRetention: { request: ModifyEtcdSnapshotRetentionRequest; response: ModifyEtcdSnapshotRetentionResponse }

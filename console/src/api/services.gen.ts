@@ -131,6 +131,7 @@ export const CHANGES: ReadonlySet<string> = new Set([
   'ModifyEtcdAttribute',
   'ModifyEtcdConfiguration',
   'ModifyEtcdKeyAccess',
+  'ModifyEtcdMaintenance',
   'ModifyEtcdSettings',
   'ModifyEtcdSnapshotPolicy',
   'ModifyEtcdSnapshotRetention',

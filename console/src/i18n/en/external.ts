@@ -36,6 +36,13 @@ export const external = {
   'external.user': 'etcd user',
   'external.userHint': 'Only if authentication is on. The user needs the root role.',
 
+  'autoDefrag.title': 'Automatic defragmentation',
+  'autoDefrag.hint':
+    'In the maintenance window, cetcd defragments heavily fragmented members one at a time, and moves the leadership away first. Each member stops serving meanwhile, and needs free disk space for a copy of its data. It starts only with at least three members, all healthy, and a recent snapshot.',
+  'autoDefrag.window': 'Daily, {window}',
+  'autoDefrag.defaultWindow': "In the server's default maintenance window",
+  'autoDefrag.newCluster': 'Automatic defragmentation is turned off.',
+
   'keyAccess.title': 'Access to keys',
   'keyAccess.hint':
     'Browsing keys and history needs read access. Editing and undo need write access. It applies to all users whose policies allow those actions.',

@@ -125,6 +125,7 @@ export const words = {
   'event.AuthorityChanged': 'CA rotation',
   'event.Compacted': 'History compacted',
   'event.Defragmented': 'Member defragmented',
+  'event.UpkeepStopped': 'Automatic defragmentation stopped',
   'event.AlarmDisarmed': 'etcd alarm disarmed',
   'event.BackupTaken': 'Snapshot taken',
   'event.BackupFailed': 'Snapshot failed',

@@ -34,6 +34,13 @@ export const external: Record<keyof typeof en, string> = {
   'external.user': 'etcd 用户',
   'external.userHint': '仅在开启认证时填写，该用户须具有 root 角色。',
 
+  'autoDefrag.title': '自动碎片整理',
+  'autoDefrag.hint':
+    '在维护时段内，cetcd 会逐个整理碎片过多的成员，并事先转移 Leader。成员在整理期间无法提供服务，并且需要足以容纳一份数据副本的磁盘空间。只有集群至少有三个成员、全部健康且有近期快照时才会开始。',
+  'autoDefrag.window': '每天 {window}',
+  'autoDefrag.defaultWindow': '在服务器默认的维护时段内进行',
+  'autoDefrag.newCluster': '自动碎片整理将被关闭。',
+
   'keyAccess.title': '键的访问权限',
   'keyAccess.hint': '浏览键和历史需要读取权限，编辑和撤销需要写入权限。此设置对策略允许这些操作的所有用户生效。',
   'keyAccess.default': '服务器默认值（通常不允许访问）',

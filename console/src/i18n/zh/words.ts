@@ -127,6 +127,7 @@ export const words: Record<keyof typeof en, string> = {
   'event.AuthorityChanged': 'CA 轮换',
   'event.Compacted': '历史版本已压缩',
   'event.Defragmented': '已整理碎片',
+  'event.UpkeepStopped': '自动碎片整理已中止',
   'event.AlarmDisarmed': '解除 etcd 告警',
   'event.BackupTaken': '快照完成',
   'event.BackupFailed': '快照失败',

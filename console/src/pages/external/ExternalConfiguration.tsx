@@ -14,6 +14,7 @@ import { Names, Protection } from '../configuration/General'
 import { Editor, Setting, SettingGroup } from '../configuration/Setting'
 import { DangerZone } from '../instance/DangerZone'
 import { ConnectionFields } from './AttachCluster'
+import { AutoDefrag } from './AutoDefrag'
 import { NO_CONNECTION, parametersOf } from './external'
 import { KeyAccess } from './KeyAccess'
 import { MigrationGroup } from './MigrationGroup'
@@ -60,6 +61,7 @@ export function ExternalConfiguration({ instance }: { instance: Etcd }) {
           action={t('operate.submit')}
           editor={<DefragmentEditor instance={instance} />}
         />
+        <AutoDefrag attachment={attachment} />
         <Setting
           needs="DisarmEtcdAlarm"
           title={t.word('task', 'disarm_alarm')}
@@ -90,16 +92,17 @@ function ConnectionEditor({ attachment }: { attachment: Attachment }) {
     { value: 'same', label: t('external.sameCluster', { id: attachment.ClusterId }) },
     { value: 'new', label: t('external.newCluster') },
   ]
+  const turnedOff = [
+    attachment.AllowKeys && t('external.newClusterKeys'),
+    attachment.AutoDefrag && t('autoDefrag.newCluster'),
+  ]
   const request = { ...parametersOf(connection), AcceptNewCluster: cluster === 'new' }
   return (
     <Editor action="ModifyEtcdAttachment" request={request} hint={t('external.replaceHint')}>
       {(form) => (
         <>
           <ConnectionFields form={form} value={connection} onChange={setConnection} />
-          <Field
-            label={t('configuration.cluster')}
-            hint={cluster === 'new' && attachment.AllowKeys && t('external.newClusterKeys')}
-          >
+          <Field label={t('configuration.cluster')} hint={cluster === 'new' && turnedOff.filter(Boolean).join(' ')}>
             {(control) => <Select {...control} value={cluster} onChange={setCluster} choices={choices} />}
           </Field>
         </>
