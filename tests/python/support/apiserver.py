@@ -22,7 +22,7 @@ def kubeconfig(path, cluster, token):
 
 
 @contextlib.contextmanager
-def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS):
+def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS, elects_leader=False):
     """Gives the administrator's kubectl, and the `cluster` of a kubeconfig. It starts its own etcd unless `etcd_flags` name one."""
     port, token = free_port(), os.urandom(16).hex()
     (home / "tokens").write_text(f"{token},admin,admin,system:masters\n")
@@ -51,8 +51,8 @@ def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")
         ready = ["kubectl", "get", "--raw", "/readyz"]
         until("the API server is ready", lambda: not subprocess.run(ready, capture_output=True, check=False, env=environment).returncode, 300, 1)
-        manager = start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={controllers}",
-                        f"--flex-volume-plugin-dir={home}/plugins")
+        manager = start("kube-controller-manager", f"--kubeconfig={admin}", "--secure-port=0", f"--controllers={controllers}",
+                        f"--leader-elect={str(elects_leader).lower()}", f"--flex-volume-plugin-dir={home}/plugins")
         kubectl = Kubectl(namespace, environment)
         kubectl.restart_controllers = restart_controllers
         yield kubectl, cluster
