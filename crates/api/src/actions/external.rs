@@ -4,7 +4,8 @@ use crate::values::{AlarmType, AllowKeys};
 
 action! {
     /// Attaches an etcd cluster that runs elsewhere, as an instance that is external and not self-healing. cetcd monitors
-    /// it and backs it up, and changes it only on request. The request fails, and stores nothing, unless cetcd can connect
+    /// it and backs it up, and changes it only on request or as ModifyEtcdMaintenance allows.
+    /// The request fails, and stores nothing, unless cetcd can connect
     /// and the credentials allow a snapshot. DescribeEtcdInstances shows the instance with the VpcId `(external)`.
     /// DeleteEtcdInstance detaches the cluster and leaves it running.
     changes AttachEtcdCluster in "etcd" {
