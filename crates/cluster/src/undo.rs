@@ -65,6 +65,72 @@ pub enum Outcome {
     TooLarge,
 }
 
+/// The result of several [`KeyRevert`]s in one transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BatchOutcome {
+    /// Every key got the wanted state at this revision.
+    Written(u64),
+    /// Nothing was written, because some keys have changed. It has the state of each key, in the order of the request.
+    Conflict(Vec<KeyCheck>),
+    /// Nothing was written, because the transaction exceeds a limit on operations or bytes.
+    TooLarge,
+}
+
+/// The state of one key of a transaction that failed its comparisons.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyCheck {
+    /// It has the expected revision, and can be written.
+    Unchanged,
+    /// It already has the wanted state, possibly from an earlier attempt.
+    Done,
+    /// It has changed.
+    Changed,
+}
+
+impl KeyRevert<'_> {
+    /// Compares the key's present revision, value and lease with this write. `None` is a key that does not exist.
+    pub fn check(&self, present: Option<(u64, &[u8], i64)>) -> KeyCheck {
+        if present.map_or(0, |(revision, ..)| revision) == self.mod_revision {
+            KeyCheck::Unchanged
+        } else if present.map(|(_, value, lease)| (value, lease)) == self.state {
+            KeyCheck::Done
+        } else {
+            KeyCheck::Changed
+        }
+    }
+
+    fn comparisons(&self) -> Vec<Compare> {
+        let unchanged = Compare::mod_revision(self.key, CompareOp::Equal, self.mod_revision.cast_signed());
+        let guard = self.guard.map(|(key, created)| match created {
+            Some(created) => Compare::create_revision(key, CompareOp::Equal, created.cast_signed()),
+            None => Compare::create_revision(key, CompareOp::Greater, 0),
+        });
+        std::iter::once(unchanged).chain(guard).collect()
+    }
+
+    fn operation(&self) -> TxnOp {
+        match self.state {
+            Some((value, lease)) => TxnOp::put(self.key, value, Some(PutOptions::new().with_lease(lease))),
+            None => TxnOp::delete(self.key, None),
+        }
+    }
+}
+
+/// A transaction that writes all keys, or else reads them. It is flat, because history cannot infer the effects of a
+/// nested one.
+fn revert_transaction(changes: &[KeyRevert<'_>]) -> Txn {
+    let comparisons: Vec<Compare> = changes.iter().flat_map(KeyRevert::comparisons).collect();
+    let writes: Vec<TxnOp> = changes.iter().map(KeyRevert::operation).collect();
+    let reads: Vec<TxnOp> = changes.iter().map(|change| TxnOp::get(change.key, None)).collect();
+    Txn::new().when(comparisons).and_then(writes).or_else(reads)
+}
+
+/// Whether etcd refused a request for its size or its number of operations.
+fn exceeds_request_limit(error: &Error) -> bool {
+    let message = error.to_string();
+    ["request is too large", "larger than max", "too many operations"].iter().any(|text| message.contains(text))
+}
+
 /// The access to a cluster's own data that an undo needs.
 #[async_trait]
 pub trait UndoAccess: Send + Sync + 'static {
@@ -91,6 +157,10 @@ pub trait UndoAccess: Send + Sync + 'static {
 
     /// Compares and changes one key in a transaction. Safe to repeat.
     async fn revert_key(&self, through: &[Target], change: &KeyRevert<'_>) -> Result<Outcome>;
+
+    /// Compares and changes several keys in one transaction. Each write must change its key, and have neither a lease
+    /// nor a guard. Safe to repeat.
+    async fn revert_keys(&self, through: &[Target], changes: &[KeyRevert<'_>]) -> Result<BatchOutcome>;
 }
 
 #[async_trait]
@@ -155,6 +225,10 @@ impl UndoAccess for ClusterClient {
     async fn revert_key(&self, through: &[Target], change: &KeyRevert<'_>) -> Result<Outcome> {
         self.run_data_request(through, |member| async move { member.revert_key(change).await }).await
     }
+
+    async fn revert_keys(&self, through: &[Target], changes: &[KeyRevert<'_>]) -> Result<BatchOutcome> {
+        self.run_data_request(through, |member| async move { member.revert_keys(changes).await }).await
+    }
 }
 
 impl Session {
@@ -178,20 +252,40 @@ impl Session {
         })
     }
 
-    async fn revert_key(&self, change: &KeyRevert<'_>) -> Result<Outcome> {
-        let KeyRevert { key, state, mod_revision, guard } = *change;
+    async fn revert_keys(&self, changes: &[KeyRevert<'_>]) -> Result<BatchOutcome> {
         let send = || async {
-            let operation = match state {
-                Some((value, lease)) => TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))),
-                None => TxnOp::delete(key, None),
-            };
-            let unchanged = Compare::mod_revision(key, CompareOp::Equal, mod_revision.cast_signed());
-            let guard = guard.map(|(key, created)| match created {
-                Some(created) => Compare::create_revision(key, CompareOp::Equal, created.cast_signed()),
-                None => Compare::create_revision(key, CompareOp::Greater, 0),
-            });
-            let conditions: Vec<Compare> = std::iter::once(unchanged).chain(guard).collect();
-            let txn = Txn::new().when(conditions).and_then([operation]).or_else([TxnOp::get(key, None)]);
+            let txn = revert_transaction(changes);
+            self.client.kv_client().max_decoding_message_size(MAX_PAGE_BYTES).txn(txn).await
+        };
+        let response = match self.call(WRITE_TIMEOUT, send).await {
+            Ok(response) => response,
+            // Only the response to a failed comparison has values, so nothing was written.
+            Err(failure) if matches!(failure.kind, FailureKind::TooLarge(_)) => return Ok(BatchOutcome::TooLarge),
+            Err(failure) => {
+                let error = Error::from(failure);
+                return if exceeds_request_limit(&error) { Ok(BatchOutcome::TooLarge) } else { Err(error) };
+            }
+        };
+        if response.succeeded() {
+            let revision = response.header().map_or(0, etcd_client::ResponseHeader::revision);
+            return Ok(BatchOutcome::Written(revision.unsigned_abs()));
+        }
+
+        let mut checks = Vec::new();
+        for (change, read) in changes.iter().zip(response.op_responses()) {
+            if let TxnOpResponse::Get(read) = read {
+                let pair = read.kvs().first();
+                let present = pair.map(|pair| (pair.mod_revision().unsigned_abs(), pair.value(), pair.lease()));
+                checks.push(change.check(present));
+            }
+        }
+        Ok(BatchOutcome::Conflict(checks))
+    }
+
+    async fn revert_key(&self, change: &KeyRevert<'_>) -> Result<Outcome> {
+        let KeyRevert { state, mod_revision, .. } = *change;
+        let send = || async {
+            let txn = revert_transaction(std::slice::from_ref(change));
             self.client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await
         };
         let response = match self.call(WRITE_TIMEOUT, send).await {
@@ -199,9 +293,7 @@ impl Session {
             Err(failure) if failure.kind == FailureKind::NoSuchLease => return Ok(Outcome::LeaseGone),
             Err(failure) => {
                 let error = Error::from(failure);
-                let is_too_large =
-                    ["request is too large", "larger than max"].iter().any(|text| error.to_string().contains(text));
-                return if is_too_large { Ok(Outcome::TooLarge) } else { Err(error) };
+                return if exceeds_request_limit(&error) { Ok(Outcome::TooLarge) } else { Err(error) };
             }
         };
         let has_state = |read: &TxnOpResponse| match read {

@@ -41,7 +41,7 @@ pub const MAX_COMMAND_STEP_GAP: WriteDistance = (SignedDuration::from_secs(5), 2
 /// fold rows, never to merge them.
 const MAX_SIMILAR_WRITE_GAP: WriteDistance = (SignedDuration::from_secs(2), 20);
 /// The preview of an undo mentions the rows within this distance of the change.
-const NEIGHBOUR_DISTANCE: WriteDistance = (SignedDuration::from_secs(10), 40);
+pub const NEIGHBOUR_DISTANCE: WriteDistance = (SignedDuration::from_secs(10), 40);
 /// The minimum number of revisions worth folding into one line.
 const MIN_FOLDED_REVISIONS: usize = 8;
 

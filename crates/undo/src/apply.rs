@@ -1,5 +1,7 @@
 //! Applies one page of an undo plan to the cluster, and later checks that Kubernetes did not revert it.
 
+pub(crate) mod batch;
+
 use std::time::Duration;
 
 use cetcd_cluster::{
@@ -9,6 +11,7 @@ use cetcd_cluster::{
 };
 use cetcd_kube_storage::{
     content::{self, Edit},
+    layout::Roots,
     object::{Format, Object},
     undo::{BEFORE_NAMESPACE_STAGE, STOP_DELETION_STAGE, UNDELETE_STAGE},
 };
@@ -48,14 +51,44 @@ pub async fn apply(live: &dyn UndoAccess, through: &[Target], steps: &[Step]) ->
     };
     let (stages, mut outcomes): (Vec<&[Step]>, _) = (steps.chunk_by(is_same_stage).collect(), Vec::new());
     for stage in stages {
-        let mut families: Vec<BoxFuture<'_, _>> = Vec::new();
-        for family in stage.chunk_by(|a, b| a.place.family != 0 && a.place.family == b.place.family) {
-            families.push(Box::pin(write_family(live, through, family)));
-        }
-        let at_once = if families.len() < stage.len() { MAX_CONCURRENT_FAMILIES } else { MAX_CONCURRENT_REQUESTS };
-        outcomes.extend(run_buffered(families, at_once).await?.into_iter().flatten());
+        let (writes, at_once) = stage_writes(live, through, stage);
+        outcomes.extend(run_buffered(writes, at_once).await?.into_iter().flatten());
     }
     Ok(outcomes)
+}
+
+/// The write of consecutive steps, which returns the outcome of each.
+type GroupWrite<'a> = BoxFuture<'a, Result<Vec<Option<Skip>>>>;
+
+/// Returns the writes of a stage in their order, and how many of them may run at once.
+fn stage_writes<'a>(
+    live: &'a dyn UndoAccess,
+    through: &'a [Target],
+    stage: &'a [Step],
+) -> (Vec<GroupWrite<'a>>, usize) {
+    let roots = Roots::default();
+    let mut writes: Vec<GroupWrite<'a>> = Vec::new();
+    let mut at_once = MAX_CONCURRENT_REQUESTS;
+
+    for run in stage.chunk_by(|a, b| batch::is_plain(a, &roots) == batch::is_plain(b, &roots)) {
+        if batch::is_plain(&run[0], &roots) {
+            for steps in batch::split(run) {
+                if steps.iter().filter(|step| step.decision.skip.is_none()).count() > 1 {
+                    at_once = at_once.min(batch::MAX_CONCURRENT_BATCHES);
+                }
+                writes.push(Box::pin(batch::write(live, through, steps)));
+            }
+            continue;
+        }
+
+        for family in run.chunk_by(|a, b| a.place.family != 0 && a.place.family == b.place.family) {
+            if family.len() > 1 {
+                at_once = at_once.min(MAX_CONCURRENT_FAMILIES);
+            }
+            writes.push(Box::pin(write_family(live, through, family)));
+        }
+    }
+    (writes, at_once)
 }
 
 async fn write_family(live: &dyn UndoAccess, through: &[Target], family: &[Step]) -> Result<Vec<Option<Skip>>> {
@@ -106,7 +139,7 @@ async fn write_early(live: &dyn UndoAccess, through: &[Target], step: &Step, own
     join_all(attempts).await;
 }
 
-/// Writes one step. Each key gets its own revision, because Kubernetes resumes watches by revision.
+/// Writes one step, in a revision of its own.
 async fn write_step(live: &dyn UndoAccess, through: &[Target], step: &Step) -> Result<Option<Skip>> {
     if step.decision.skip.is_some() {
         return Ok(step.decision.skip);

@@ -3,7 +3,7 @@
 mod rig;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::{Bound, RangeInclusive},
     sync::{Mutex, MutexGuard, PoisonError},
 };
@@ -13,7 +13,7 @@ use cetcd_cluster::{
     Error, Result, Target,
     browse::{FoundKey, KeyPage, KeyRange},
     recent::{ChangeVisitor, Filter},
-    undo::{DatabaseUsage, KeyRevert, Outcome, UndoAccess},
+    undo::{BatchOutcome, DatabaseUsage, KeyCheck, KeyRevert, Outcome, UndoAccess},
 };
 
 pub use self::rig::{Report, UndoHarness, request_for};
@@ -37,6 +37,12 @@ struct Data {
     keys: BTreeMap<Vec<u8>, Vec<usize>>,
     leases: BTreeSet<i64>,
     compacted: u64,
+    /// The limit on the operations of a transaction, if there is one.
+    max_operations: Option<usize>,
+    /// The number of transactions that undos have sent.
+    transactions: usize,
+    /// The writes of another client. One precedes each transaction of an undo.
+    rival_writes: VecDeque<Operation>,
 }
 
 fn contains(range: &KeyRange, key: &[u8]) -> bool {
@@ -60,6 +66,12 @@ impl Data {
             .take_while(|(key, _)| contains(range, key))
             .filter_map(|(key, _)| self.get(key, revision))
             .collect()
+    }
+
+    fn receive_transaction(&mut self) {
+        self.transactions += 1;
+        let rival = self.rival_writes.pop_front();
+        self.commit(rival);
     }
 
     fn commit(&mut self, operations: impl IntoIterator<Item = Operation>) -> u64 {
@@ -138,6 +150,21 @@ impl InMemoryCluster {
     /// Hides the revisions before this one from [`UndoAccess`].
     pub fn compact(&self, revision: u64) {
         self.data().compacted = revision;
+    }
+
+    /// Refuses transactions with more operations, as `--max-txn-ops` does.
+    pub fn limit_operations(&self, most: usize) {
+        self.data().max_operations = Some(most);
+    }
+
+    /// The number of transactions that undos have sent, including those that failed.
+    pub fn transactions(&self) -> usize {
+        self.data().transactions
+    }
+
+    /// Makes one of these writes before each later transaction of an undo.
+    pub fn interleave(&self, writes: impl IntoIterator<Item = Operation>) {
+        self.data().rival_writes.extend(writes);
     }
 
     /// All keys at a revision, even a compacted one. Revision 0 is the current one.
@@ -224,6 +251,7 @@ impl UndoAccess for InMemoryCluster {
         }
 
         let mut data = self.data();
+        data.receive_transaction();
         let current = data.get(change.key, 0);
         let is_guard_met = change.guard.is_none_or(|(key, expected)| {
             let created = data.get(key, 0).map_or(0, |found| found.create_revision);
@@ -239,5 +267,25 @@ impl UndoAccess for InMemoryCluster {
 
         let revision = data.commit([(change.key.to_vec(), change.state.map(|_| (value.to_vec(), lease)))]);
         Ok(Outcome::Written(revision))
+    }
+
+    async fn revert_keys(&self, _: &[Target], changes: &[KeyRevert<'_>]) -> Result<BatchOutcome> {
+        let mut data = self.data();
+        data.receive_transaction();
+        if data.max_operations.is_some_and(|most| changes.len() > most) {
+            return Ok(BatchOutcome::TooLarge);
+        }
+
+        let mut checks = Vec::new();
+        let mut operations = Vec::new();
+        for change in changes {
+            let present = data.get(change.key, 0);
+            checks.push(change.check(present.map(|found| (found.mod_revision, found.value.as_slice(), found.lease))));
+            operations.push((change.key.to_vec(), change.state.map(|(value, lease)| (value.to_vec(), lease))));
+        }
+        if checks.iter().any(|check| *check != KeyCheck::Unchanged) {
+            return Ok(BatchOutcome::Conflict(checks));
+        }
+        Ok(BatchOutcome::Written(data.commit(operations)))
     }
 }

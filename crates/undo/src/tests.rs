@@ -4,6 +4,7 @@
 
 mod actors;
 mod applying;
+mod batches;
 mod objects;
 mod planning;
 

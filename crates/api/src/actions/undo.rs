@@ -116,9 +116,9 @@ action! {
 }
 
 action! {
-    /// Puts up to 1000 keys back as DescribeEtcdUndo previewed, each in its own transaction. A key that changed after the
-    /// preview is skipped. The request is refused if the rest of the undo does not fit the quota. It is safe to repeat. The
-    /// server setting `console.keys` must allow changing keys.
+    /// Creates, updates or deletes up to 1000 keys as DescribeEtcdUndo previewed. Several plain keys can share a revision.
+    /// A key that changed after the preview is skipped. The request is refused if the rest of the undo does not fit the
+    /// quota. It is safe to repeat. The server setting `console.keys` must allow changing keys.
     changes UndoEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,
@@ -178,11 +178,13 @@ action! {
             "Next" next: Option<String> => example("L2E=");
             /// Number of keys in this batch that have their earlier state again.
             "DoneCount" done_count: u64 => example("1");
+            /// Number of the keys in DoneCount that were deleted.
+            "DeletedCount" deleted_count: u64 => example("0");
             /// The keys in this batch that were left alone.
             "Skipped" skipped: Vec<EtcdKeyUndo>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000,"PreviewRevision":1001}"#,
-        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"DoneCount":1,"Skipped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"DoneCount":1,"DeletedCount":0,"Skipped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

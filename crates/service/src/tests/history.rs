@@ -5,7 +5,7 @@ use cetcd_cluster::{
     Target,
     browse::{KeyPage, KeyRange},
     recent::{ChangeVisitor, Filter},
-    undo::{DatabaseUsage, KeyRevert, Outcome, UndoAccess},
+    undo::{BatchOutcome, DatabaseUsage, KeyRevert, Outcome, UndoAccess},
 };
 use cetcd_history::{
     BusiestReport, BusyQuery, Change, Coverage, Cursor, Effect, Gap, Origin, Period, Query, WriteQuery, Writes,
@@ -134,6 +134,10 @@ impl UndoAccess for FakeHistory {
 
     async fn revert_key(&self, _: &[Target], _: &KeyRevert<'_>) -> cetcd_cluster::Result<Outcome> {
         Ok(Outcome::Done)
+    }
+
+    async fn revert_keys(&self, _: &[Target], _: &[KeyRevert<'_>]) -> cetcd_cluster::Result<BatchOutcome> {
+        Ok(BatchOutcome::TooLarge)
     }
 }
 

@@ -17,11 +17,12 @@ fn a_plan_of_several_pages_survives_compaction_and_repetition() {
     assert_eq!(plan.summary.preview, deletion);
     assert!(plan.page(None, false).unwrap().has_more);
     assert!(matches!(plan.page(Some(b"/other"), false), Err(Error::UnknownCursor)));
-    for _ in 0..2 {
+    let revisions = [(); 2].map(|()| {
         assert!(rig.apply(&etcd, &plan).unwrap().is_complete());
         assert_eq!(contents(&etcd), before);
-        assert_eq!(etcd.revision(), deletion + 1100);
-    }
+        etcd.revision()
+    });
+    assert_eq!(revisions[0], revisions[1], "the repetition writes nothing");
 }
 
 #[test]

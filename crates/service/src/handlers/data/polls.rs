@@ -26,13 +26,15 @@ pub(super) struct PollState {
     pub head: Option<(u64, u64)>,
     /// The deletion that the cluster showed, and the oldest revision that was read from it.
     pub recent: Option<(Option<Box<FoundDeletion>>, u64)>,
+    /// Whether the revisions after the end of the index were searched for a deletion.
+    pub has_searched_unindexed: bool,
     /// The target of the undo.
     pub target: Option<UndoTarget>,
 }
 
 impl PollState {
     pub fn starting_now() -> Self {
-        Self { since: Instant::now(), head: None, recent: None, target: None }
+        Self { since: Instant::now(), head: None, recent: None, has_searched_unindexed: false, target: None }
     }
 
     /// Returns the cluster's revision at the first request. If the cluster was replaced or restored since, this request

@@ -10,6 +10,7 @@ mod parameters;
 mod search;
 pub(super) mod source;
 mod target;
+mod unindexed;
 mod volumes;
 
 use std::{sync::Arc, time::Duration};
@@ -32,7 +33,7 @@ use cetcd_kube_storage::{
     layout::Roots,
     undo::{Goal, STOP_DELETION_STAGE},
 };
-use cetcd_undo::{Group, Page, Request, Selection, Skip, State, Step, Summary, room::QuotaEstimate};
+use cetcd_undo::{Group, Operation, Page, Request, Selection, Skip, State, Step, Summary, room::QuotaEstimate};
 
 use self::target::ResolvedUndo;
 use super::{
@@ -292,7 +293,10 @@ impl Handler<UndoEtcdKeys> for Service {
         let outcomes = outcomes.map_err(|error| unconfirmed_write_error(id, &error))?;
         for (step, outcome) in steps.iter().zip(outcomes) {
             match outcome {
-                None => response.done_count += 1,
+                None => {
+                    response.done_count += 1;
+                    response.deleted_count += u64::from(step.operation() == Operation::Delete);
+                }
                 Some(_) if step.place.stage == STOP_DELETION_STAGE => {
                     return Err(errors::deletion_not_stopped(&step.key));
                 }

@@ -11,7 +11,7 @@ use cetcd_cluster::{
     Result, Target,
     browse::{KeyPage, KeyRange},
     recent::{ChangeVisitor, Filter},
-    undo::{DatabaseUsage, KeyRevert, Outcome, UndoAccess},
+    undo::{BatchOutcome, DatabaseUsage, KeyRevert, Outcome, UndoAccess},
 };
 use cetcd_core::InstanceId;
 use cetcd_store::undos::{self, Subject, Undo, Undos};
@@ -73,6 +73,15 @@ impl UndoAccess for WriteRecorder {
         }
         Ok(outcome)
     }
+
+    async fn revert_keys(&self, through: &[Target], changes: &[KeyRevert<'_>]) -> Result<BatchOutcome> {
+        let outcome = self.past.live_clusters().revert_keys(through, changes).await?;
+        if let BatchOutcome::Written(revision) = outcome {
+            let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+            written.extend(changes.iter().map(|change| (revision, change.key.to_vec())));
+        }
+        Ok(outcome)
+    }
 }
 
 impl Service {
@@ -84,7 +93,9 @@ impl Service {
         writing: CallerRecorder<'_>,
     ) {
         let written = recorder.written.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let revisions: Vec<u64> = written.iter().map(|(revision, _)| *revision).collect();
+        let mut revisions: Vec<u64> = written.iter().map(|(revision, _)| *revision).collect();
+        // The keys of one transaction are adjacent.
+        revisions.dedup();
         if revisions.is_empty() {
             return;
         }

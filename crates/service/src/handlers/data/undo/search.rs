@@ -29,6 +29,7 @@ use super::{
     },
     ReadyOrProgress, SnapshotDeletion, SnapshotDeletionSearch, errors, notes,
     target::TimelineRevision,
+    unindexed::find_lone_deletion,
     volumes::NamespacedDeletion,
 };
 use crate::{ReadProgress, Service};
@@ -257,7 +258,17 @@ impl<'a> DeletionFinder<'a> {
         known: &mut PollState,
     ) -> Result<SearchResult<'a>, Error> {
         let (history, began) = (self.service.history.as_deref(), Instant::now());
-        let archived = match history.filter(|_| self.instance.spec.meta.archive_days.is_some()) {
+        let archiving = history.filter(|_| self.instance.spec.meta.archive_days.is_some());
+        // An attached cluster is spared this watch, because the index will have the deletion shortly.
+        if let Some(history) = archiving.filter(|_| self.instance.spec.hosting.is_hosted())
+            && !std::mem::replace(&mut known.has_searched_unindexed, true)
+            && let Some((window, found)) =
+                Box::pin(find_lone_deletion(history, self.cluster, search, self.timelines)).await
+        {
+            return Ok(SearchResult::Found(ChangeSource::Live(window), Box::new(found)));
+        }
+
+        let archived = match archiving {
             // An undo must not depend on the index. If the cluster cannot help either, the error recurs below.
             Some(history) => Box::pin(self.search_newest_index_range(history, search, known.since))
                 .await
