@@ -19,6 +19,7 @@ pub mod migration;
 pub mod objects;
 pub mod old_connections;
 pub mod operation;
+pub mod past_restores;
 pub mod planned_stop;
 pub mod prometheus;
 pub mod quarantine;

@@ -556,6 +556,7 @@ fn build_service(
         buckets: settings.backup.buckets()?,
         past: None,
         polls: Arc::default(),
+        history_cache: Arc::default(),
         key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),

@@ -52,6 +52,7 @@ pub use handlers::{
     },
     backups::storage::{BackupStorage, ListingError, TransferProgress, VerificationError},
     billing::usage::{Charging, Prices},
+    data::history_cache::HistoryCache,
     data::index::{IndexScope, IndexingState, KeyHistory, ReadProgress, ReadStep},
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_options, to_api_keyspace},
     data::polls::Polls,

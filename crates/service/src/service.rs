@@ -89,6 +89,8 @@ pub struct Service {
     pub past: Option<Arc<dyn crate::UndoPlanner>>,
     /// The requests for history and undo that clients are repeating.
     pub polls: Arc<crate::Polls>,
+    /// The expensive results of recent requests for history.
+    pub history_cache: Arc<crate::HistoryCache>,
     /// The audit log's settings, for reading it. `None` if no log is written.
     pub audit: Option<AuditOptions>,
     /// The members' recent metrics.

@@ -39,27 +39,54 @@ pub async fn find_root_of_key(live: &dyn UndoAccess, through: &[Target], key: &[
 
 /// Returns the default root if it is in use. Otherwise searches for clusters that have their own `--etcd-prefix`.
 pub async fn find(live: &dyn UndoAccess, through: &[Target]) -> Result<Vec<Vec<u8>>> {
+    if let Some(root) = find_usual(live, through).await? {
+        return Ok(vec![root]);
+    }
+    let mut search = FolderSearch::default();
+    search_folders(live, through, &mut search).await?;
+    Ok(search.roots)
+}
+
+/// The root of Kubernetes or of OpenShift, if it is in use.
+pub async fn find_usual(live: &dyn UndoAccess, through: &[Target]) -> Result<Option<Vec<u8>>> {
     for root in [DEFAULT_ROOT, OPENSHIFT_ROOTS[0]] {
         if is_root(live, through, root).await? {
-            return Ok(vec![root.to_vec()]);
+            return Ok(Some(root.to_vec()));
         }
     }
-    let (mut found, mut parents, mut requests) = (Vec::new(), vec![b"/".to_vec()], 0);
+    Ok(None)
+}
+
+/// The progress of [`search_folders`].
+#[derive(Debug, Clone, Default)]
+pub struct FolderSearch {
+    /// The roots that were found.
+    pub roots: Vec<Vec<u8>>,
+    /// The cost for the member. etcd counts all keys of a range, even if only the first is requested.
+    pub counted_keys: u64,
+}
+
+/// Searches the top folders for roots. `search` keeps the findings if the search fails or is cancelled.
+pub async fn search_folders(live: &dyn UndoAccess, through: &[Target], search: &mut FolderSearch) -> Result<()> {
+    let mut parents = vec![b"/".to_vec()];
+    let mut requests = 0;
     for _ in 0..MAX_SEARCH_DEPTH {
         for parent in std::mem::take(&mut parents) {
             let mut range = KeyRange::page(parent.clone(), None, 1);
             while requests < MAX_FOLDERS && range.from < range.to {
                 requests += 1;
-                let Some(first) = live.keys_at(through, &range, 0).await?.keys.pop() else { break };
+                let mut page = live.keys_at(through, &range, 0).await?;
+                search.counted_keys += page.count;
+                let Some(first) = page.keys.pop() else { break };
                 let Some(length) = first.key[parent.len()..].iter().position(|byte| *byte == b'/') else {
                     range.from = KeyRange::next_key(&first.key);
                     continue;
                 };
                 let folder = first.key[..=parent.len() + length].to_vec();
                 range.from = KeyRange::prefix_range_end(&folder);
-                (if is_root(live, through, &folder).await? { &mut found } else { &mut parents }).push(folder);
+                (if is_root(live, through, &folder).await? { &mut search.roots } else { &mut parents }).push(folder);
             }
         }
     }
-    Ok(found)
+    Ok(())
 }

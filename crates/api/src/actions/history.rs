@@ -1,6 +1,6 @@
 //! Actions that list the history of changes to keys.
 
-use crate::structures::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange};
+use crate::structures::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdPastRestore};
 
 action! {
     /// Lists who wrote or deleted a key or the keys of a prefix, newest first. It needs the WAL archive, and waits up to 5
@@ -98,6 +98,8 @@ action! {
         response: DescribeEtcdChangesResponse {
             /// The changes. A page can be short or empty although more follow.
             "Changes" changes: Vec<EtcdChange>;
+            /// The restores among these changes, newest first. Only a period filters them.
+            "Restores" restores: Vec<EtcdPastRestore>;
             /// Number of the revisions on this page that have only hidden writes. It is 0 with Prefix or OnlyDeletions.
             "HiddenCount" hidden_count: u64 => example("999");
             /// Value to pass as After to get the next page. Null on the last page.
@@ -106,6 +108,6 @@ action! {
             "Coverage" coverage: EtcdHistoryCoverage;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Changes":[],"HiddenCount":0,"Next":null,"Coverage":{"Indexing":true,"Progress":null,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Changes":[],"Restores":[],"HiddenCount":0,"Next":null,"Coverage":{"Indexing":true,"Progress":null,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

@@ -210,8 +210,8 @@ structure! {
         "Revision" revision: Option<i64> => example("980");
         /// Selects the revision before the last deletion of this key, 1 to 4096 characters. Needs the permission to read keys.
         "BeforeDeleteOf" before_delete_of: Option<String> => length(1, 4096), key_name(), example("/config/a");
-        /// The timeline, as DescribeEtcdArchive lists it. Default: for a time, the one that was serving then, otherwise the
-        /// newest.
+        /// The timeline, as DescribeEtcdArchive lists it. Default: for a time, the one that was serving then. For a revision
+        /// from before the last restore, the one that has it. Otherwise the newest.
         "Timeline" timeline: Option<String> => length(1, 64), example("1-k2x9ab");
     }
 }

@@ -35,6 +35,25 @@ structure! {
         "ChangeCount" change_count: u64 => example("1");
         /// Whether it stands for the frequent updates of one key. Id and Time are then those of the last.
         "Running" running: bool => example("false");
+        /// Whether a restore has removed all of its writes from the instance's data.
+        "RolledBack" rolled_back: Option<bool> => example("false");
+    }
+}
+
+structure! {
+    /// A restore that replaced the instance's data. It has no Id, because it cannot be undone. This structure is a cetcd
+    /// extension.
+    out EtcdPastRestore {
+        /// Its place in the list: the number of the page's changes that are newer.
+        "Position" position: u64 => example("0");
+        /// When it finished, RFC 3339 in UTC.
+        "Time" time: String => example("2026-01-01T03:00:00.250Z");
+        /// The restored snapshot. A restore to a moment builds one from the archive.
+        "SnapshotName" snapshot_name: String => example("nightly");
+        /// The revision of the restored data.
+        "Revision" revision: u64 => example("980");
+        /// A description for people.
+        "Summary" summary: String => example("restored snapshot nightly (revision 980); cannot be undone");
     }
 }
 
@@ -55,6 +74,8 @@ structure! {
         "Operation" operation: String => values(&["put", "delete"]), example("delete");
         /// Whether it is a put that marks a Kubernetes object for deletion.
         "MarksDeletion" marks_deletion: bool => example("false");
+        /// Whether a restore has removed it from the instance's data.
+        "RolledBack" rolled_back: Option<bool> => example("false");
         /// A `request` for this key, the deletion of a `range`, an expired or revoked `lease`, or the branch of a
         /// transaction that ran. `txn` means that both branches have this effect.
         "Cause" cause: String => values(&["request", "range", "lease", "txn-success", "txn-failure", "txn", "unknown"]),

@@ -40,7 +40,9 @@ pub use health::{
     EtcdActivity, EtcdAlarm, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdOwner, EtcdSharedHost,
     EtcdSilence, EtcdSurvivor,
 };
-pub use history::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};
+pub use history::{
+    EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdPastRestore, EtcdReadProgress, EtcdValue,
+};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RequiredRotation, RoleInfo,

@@ -261,7 +261,11 @@ fn row(ui: &Ui, change: &EtcdKeyChange) -> Vec<String> {
             time => shown(time),
         },
         change.revision.to_string(),
-        change.operation.clone(),
+        if change.rolled_back == Some(true) {
+            format!("{} (rolled back)", change.operation)
+        } else {
+            change.operation.clone()
+        },
         change.cause.clone(),
         if users.is_empty() { "-".to_owned() } else { users.join(" or ") },
         change.value.as_ref().map_or_else(|| "-".to_owned(), |value| format_bytes(value.size)),

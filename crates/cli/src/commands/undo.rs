@@ -51,6 +51,7 @@ struct Report<'a> {
     changes: &'a [EtcdKeyUndo],
     total_count: u64,
     done_count: u64,
+    deleted_count: u64,
     skipped: &'a [EtcdKeyUndo],
     summary: &'a EtcdUndoSummary,
     /// The objects that were removed or changed again.
@@ -60,6 +61,8 @@ struct Report<'a> {
 #[derive(Default)]
 struct Outcome {
     done: u64,
+    /// The keys among `done` that were deleted.
+    deleted: u64,
     skipped: Vec<EtcdKeyUndo>,
     removed: Vec<EtcdKeyUndo>,
     /// The totals of the last preview, if the undo was repeated.
@@ -89,10 +92,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
     }
     if total > 0 && !client.is_dry_run() {
         client.check_with_dry_run(request)?;
-        ensure!(
-            !is_interactive(client) || ask_yes_no_with_account(client, "Make these changes? [y/N]"),
-            "nothing was changed"
-        );
+        ensure!(!is_interactive(client) || ask_yes_no_with_account(client, &preview.question()), "nothing was changed");
         inform!(ui, "If this is interrupted, continue with: {pinned}");
         outcome =
             apply(client, &preview).with_context(|| format!("the undo is incomplete. To continue, run `{pinned}`"))?;
@@ -102,7 +102,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
     let is_stopping = preview.summary.stops_deletion && !client.is_dry_run();
     if is_stopping || outcome.done > 0 && preview.summary.needs_check {
         verify_objects_stay(client, &preview, &mut outcome)
-            .context("the keys were put back, but the check that they stayed failed")?;
+            .context("the undo was applied, but the check that the objects stayed failed")?;
     }
     let EtcdUndoSummary { remaining_count, remaining, commands, .. } =
         outcome.last.unwrap_or_else(|| preview.summary.clone());
@@ -118,6 +118,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
             changes: &preview.shown,
             total_count: total + preview.skipped_count(),
             done_count: outcome.done,
+            deleted_count: outcome.deleted,
             skipped: &outcome.skipped,
             summary: &summary,
             removed: &outcome.removed,
@@ -129,10 +130,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
         // Checks that the user may also apply it, and that there is room.
         return client.call(request).map(drop);
     }
-    ensure!(
-        !preview.is_refused(),
-        "nothing was put back, because that would do harm. The notes above give the reasons"
-    );
+    ensure!(!preview.is_refused(), "nothing was changed, because that would do harm. The notes above give the reasons");
     let changed = outcome.removed.iter().filter(|change| is_changed_again(change)).count();
     ensure!(
         changed == 0,
@@ -173,6 +171,7 @@ fn send_batches(client: &Client, mut request: UndoEtcdKeysRequest, mut show: imp
     loop {
         let batch = call_until_ready(client, &request, |batch| (batch.preparing, batch.progress.clone()))?;
         outcome.done += batch.done_count;
+        outcome.deleted += batch.deleted_count;
         outcome.skipped.extend_from_slice(&batch.skipped);
         request.after.clone_from(&batch.next);
         if request.after.is_none() {
@@ -186,12 +185,23 @@ fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
     let ui = client.ui();
     let (request, total, mut progress) = (preview.request.clone(), preview.change_count(), Progress::new(ui));
     let outcome = send_batches(client, request.clone(), |done| progress.show(&format!("{done} of {total} keys")))?;
-    inform!(ui, "Put back {} of {total} keys.", outcome.done);
+    inform!(ui, "{}", describe_result(&outcome, total, preview.deletion_count()));
     if outcome.done > 0 {
         let reverse = request.reverse.is_none().then_some(request.preview_revision);
         inform!(ui, "To reverse this, run: {}", command_line(&UndoEtcdKeysRequest { reverse, ..request }));
     }
     Ok(outcome)
+}
+
+/// Says how many keys were written and how many were deleted. `deletions` of the `total` planned keys are deletions.
+fn describe_result(outcome: &Outcome, total: u64, deletions: u64) -> String {
+    let deleted = outcome.deleted;
+    let written = outcome.done.saturating_sub(deleted);
+    match (total - deletions, deletions) {
+        (writes, 0) => format!("Put back {written} of {writes} keys."),
+        (0, _) => format!("Deleted {deleted} of {deletions} keys."),
+        (writes, _) => format!("Put back {written} of {writes} keys, and deleted {deleted} of {deletions}."),
+    }
 }
 
 /// Waits for Kubernetes' controllers, and restores any objects that the interrupted deletion removed meanwhile. Then
@@ -231,7 +241,9 @@ fn verify_objects_stay(client: &Client, first: &Preview, outcome: &mut Outcome) 
             command_line(&first.request)
         );
         inform!(ui, "The deletion removed {} more before it stopped.", again.change_count());
-        outcome.done += apply(client, &again)?.done;
+        let more = apply(client, &again)?;
+        outcome.done += more.done;
+        outcome.deleted += more.deleted;
         applied.push(again.request);
     }
     let mut rewrites = 0;

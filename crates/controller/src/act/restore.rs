@@ -14,6 +14,7 @@ use cetcd_core::{
     observed::Process,
     recorded::{
         backup::{Extras, Outline, RestoreTestReport, Snapshot, SnapshotState},
+        past_restores::PastRestore,
         status::{Halt, Preparation, Replaced, ReplacedData, RestoreState, Restored, Restoring, Status},
     },
     report::reason::{Fact, Reason},
@@ -435,6 +436,19 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         is_recovery: restore_in_progress(subject)?.is_recovery,
     });
     status.revision = status.revision.max(lowest);
+    if restore_in_progress(subject)?.replaced.cluster_id.is_some() {
+        let finished = PastRestore {
+            at: world.clock.now(),
+            snapshot: restore.snapshot.clone(),
+            moment: restore.moment.as_ref().map(|moment| moment.time),
+            other_instance: (restore.source != *id).then(|| restore.source.clone()),
+            data_branch: snapshot.branch().cloned(),
+            data_revision: contents.revision.unsigned_abs(),
+            branch: status.branch().unwrap_or_default(),
+            start_revision: lowest.unsigned_abs(),
+        };
+        finished.record(&mut status.past_restores);
+    }
     let access_notes = Box::pin(restored_access::settle(world, subject, &serving, &mut status)).await?;
     status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?));
     let txn = Txn::new().replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));

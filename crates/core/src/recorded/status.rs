@@ -184,6 +184,9 @@ pub struct Status {
     /// The last restore that finished. A recovery's bump replaces the data too, so it updates the time.
     #[serde(default)]
     pub restored: Option<Restored>,
+    /// The latest restores that replaced the instance's data, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub past_restores: Vec<crate::recorded::past_restores::PastRestore>,
     /// The last restore whose data was seen to have authentication on, if that was expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth_seen_after: Option<String>,

@@ -182,6 +182,7 @@ impl Bench {
             buckets: crate::AllowedBuckets::default(),
             past: None,
             polls: Arc::default(),
+            history_cache: Arc::default(),
             key_access: Some(KeyAccess::Write),
             clock: Arc::clone(&clock) as _,
             audit: None,

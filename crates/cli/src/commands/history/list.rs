@@ -3,7 +3,7 @@
 use anyhow::Result;
 use cetcd_api::{
     actions::{DescribeEtcdChangesRequest, DescribeEtcdChangesResponse},
-    structures::EtcdChange,
+    structures::{EtcdChange, EtcdPastRestore},
 };
 use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
@@ -38,11 +38,16 @@ pub fn run(client: &Client, history: &History, prefix: Option<String>) -> Result
         limit: history.limit.map(u64::from),
         after: history.after.clone(),
     };
-    let reply = first_non_empty_page(client, &mut request)?;
-    if ui.format == Format::Table && reply.changes.is_empty() {
+    let (reply, restores) = first_non_empty_page(client, &mut request)?;
+    if ui.format == Format::Table && reply.changes.is_empty() && restores.is_empty() {
         say!(ui, "No changes were found.")?;
     } else {
-        let rows = reply.changes.iter().map(|change| row(ui, change)).collect();
+        let mut rows: Vec<_> = reply.changes.iter().map(|change| row(ui, change)).collect();
+        // A program that reads the rows expects an ID in each.
+        for restore in restores.iter().rev().filter(|_| ui.format == Format::Table) {
+            let position = usize::try_from(restore.position).unwrap_or(usize::MAX).min(reply.changes.len());
+            rows.insert(position, restore_row(ui, restore));
+        }
         ui.print(reply.json(), &HEADINGS, rows)?;
     }
     if let Some(next) = reply.next.as_ref().filter(|_| history.deleted && history.limit.is_none()) {
@@ -102,16 +107,18 @@ fn print_large_deletions(client: &Client, page: DescribeEtcdChangesRequest, next
     Ok(())
 }
 
-/// The first page that has changes, or the last page.
+/// The first page that has changes, or the last page. Also returns its restores, after those of the empty pages.
 pub fn first_non_empty_page(
     client: &Client,
     request: &mut DescribeEtcdChangesRequest,
-) -> Result<Reply<DescribeEtcdChangesResponse>> {
+) -> Result<(Reply<DescribeEtcdChangesResponse>, Vec<EtcdPastRestore>)> {
+    let mut restores = Vec::new();
     loop {
         let reply =
             call_until_ready(client, &*request, |reply| (reply.coverage.indexing, reply.coverage.progress.clone()))?;
+        restores.extend_from_slice(&reply.restores);
         if !reply.changes.is_empty() || reply.next.is_none() {
-            return Ok(reply);
+            return Ok((reply, restores));
         }
         request.after.clone_from(&reply.next);
     }
@@ -124,6 +131,10 @@ pub fn author(change: &EtcdChange) -> String {
         change.callers.iter().flatten().map(|name| escape_key_as_word(name.as_bytes())).collect();
     let authors = [&callers, &change.tools].into_iter().find(|names| !names.is_empty()).unwrap_or(&change.users);
     if authors.is_empty() { "-".to_owned() } else { authors.join(",") }
+}
+
+fn restore_row(ui: &Ui, restore: &EtcdPastRestore) -> Vec<String> {
+    vec!["-".to_owned(), ui.format_precise_time(&restore.time), "-".to_owned(), ui.localize_times(&restore.summary)]
 }
 
 fn row(ui: &Ui, change: &EtcdChange) -> Vec<String> {

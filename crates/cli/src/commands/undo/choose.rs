@@ -43,7 +43,7 @@ fn recent_changes(client: &Client, id: &str) -> Result<Vec<EtcdChange>> {
     let ui = client.ui();
     let mut request =
         DescribeEtcdChangesRequest { instance_id: id.into(), limit: Some(MAX_LISTED_CHANGES), ..Default::default() };
-    let page = first_non_empty_page(client, &mut request)?;
+    let (page, _) = first_non_empty_page(client, &mut request)?;
     for warning in &page.coverage.warnings {
         print_wrapped(ui, &format!("warning: {warning}"));
     }

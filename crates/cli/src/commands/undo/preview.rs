@@ -71,6 +71,20 @@ impl Preview {
         self.count(|group| group.skip_reason.is_none())
     }
 
+    /// The number of keys to delete.
+    pub fn deletion_count(&self) -> u64 {
+        self.count(|group| group.skip_reason.is_none() && group.operation == "delete")
+    }
+
+    /// The confirmation, which names any deletions.
+    pub fn question(&self) -> String {
+        match self.deletion_count() {
+            0 => "Make these changes? [y/N]".to_owned(),
+            1 => "This deletes 1 key. Make these changes? [y/N]".to_owned(),
+            count => format!("This deletes {count} keys. Make these changes? [y/N]"),
+        }
+    }
+
     pub fn skipped_count(&self) -> u64 {
         self.count(|group| group.skip_reason.is_some())
     }

@@ -60,6 +60,9 @@ impl Service {
         let mut summary = record.summary();
         // The running archiver's last observation proves that a quiet cluster had no later write.
         let catalog = catalog.with_live_observation(&record.shipped.timeline, record.shipped.stored);
+        let restored_at = self.view.status(id).map_or(0, |status| status.revision);
+        let earlier = timeline_before_restore(&catalog, wanted, restored_at)?;
+        let wanted = &EtcdPointInTime { timeline: earlier.or_else(|| wanted.timeline.clone()), ..wanted.clone() };
         let resolved =
             self.with_timeout(ARCHIVE_READ_TIMEOUT, Box::pin(resolve_point_in_time(&archive, &catalog, wanted))).await;
         let resolved = resolved.unwrap_or_else(|| Err(refusal::read_timeout(ARCHIVE_READ_TIMEOUT)));
@@ -154,6 +157,35 @@ pub(crate) fn describe_moment(catalog: &Catalog, moment: Moment) -> Result<Resto
     Ok(RestorableMoment { moment, estimate, timeline: timeline.clone() })
 }
 
+/// The ID of a timeline's branch, if its newest base records one.
+fn branch_of(catalog: &Catalog, timeline: &str) -> Option<String> {
+    Some(catalog.timeline(timeline)?.bases.last()?.manifest.about.branch()?.id)
+}
+
+/// Finds the timeline of a revision from before the last restore, which began at the revision `restored_at`. Returns
+/// `None` if the request names a timeline, or the revision may belong to the present history.
+fn timeline_before_restore(
+    catalog: &Catalog,
+    wanted: &EtcdPointInTime,
+    restored_at: i64,
+) -> Result<Option<String>, Error> {
+    let Some(revision) = wanted.revision.filter(|revision| *revision < restored_at && wanted.timeline.is_none()) else {
+        return Ok(None);
+    };
+    let history = |span: &Span| branch_of(catalog, &span.timeline).unwrap_or_else(|| span.timeline.clone());
+    let mut spans = catalog.spans();
+    let newest = spans.last().map(history);
+    if spans.iter().any(|span| Some(history(span)) == newest && span.from.revision <= revision) {
+        return Ok(None);
+    }
+
+    spans.retain(|span| (span.from.revision..=span.to.revision).contains(&revision));
+    spans.reverse();
+    spans.dedup_by_key(|span| history(span));
+    let mut timelines: Vec<String> = spans.into_iter().map(|span| span.timeline).collect();
+    if timelines.len() > 1 { Err(refusal::ambiguous_revision(revision, &timelines)) } else { Ok(timelines.pop()) }
+}
+
 /// Resolves a time, the latest state, an index or a revision. An error names the nearest usable moments.
 pub(crate) async fn resolve_point_in_time(
     archive: &Archive,
@@ -167,7 +199,7 @@ pub(crate) async fn resolve_point_in_time(
         known.dedup();
         // A change of `backup.url` also ends a timeline. Search the branch's other timelines too, because a position
         // identifies one moment within a branch.
-        let branch = |id: &str| Some(catalog.timeline(id)?.bases.last()?.manifest.about.branch()?.id);
+        let branch = |id: &str| branch_of(catalog, id);
         let shared = branch(chosen).filter(|_| wanted.timeline.is_none());
         // The exception is an index: indexes are not comparable after a migration has switched the archive from a watch
         // to the WAL.

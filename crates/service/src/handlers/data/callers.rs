@@ -86,6 +86,12 @@ impl Callers {
         Self { records, ..callers }
     }
 
+    /// A text that differs if any write could get another caller.
+    pub fn fingerprint(&self) -> String {
+        let branches: BTreeMap<&String, &String> = self.branches.iter().collect();
+        format!("{:?} {} {branches:?}", self.records, self.present)
+    }
+
     fn records_for_revision(&self, revision: u64) -> impl Iterator<Item = &Written> {
         let near = self.ranges.range(revision.saturating_sub(self.longest)..=revision);
         let covering = near.flat_map(|(_, ranges)| ranges).filter(move |(last, _)| *last >= revision);

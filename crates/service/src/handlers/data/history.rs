@@ -49,6 +49,19 @@ impl Handler<DescribeEtcdHistory> for Service {
         request: DescribeEtcdHistoryRequest,
     ) -> Result<DescribeEtcdHistoryResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
+        let mut response = Box::pin(self.list_writes(context, request)).await?;
+        self.restore_log(&instance).await.mark_writes(&mut response.changes);
+        Ok(response)
+    }
+}
+
+impl Service {
+    async fn list_writes(
+        &self,
+        context: &Context,
+        request: DescribeEtcdHistoryRequest,
+    ) -> Result<DescribeEtcdHistoryResponse, Error> {
+        let instance = self.visible_instance(context, &request.instance_id)?;
         self.require_key_name_access(context, &request.instance_id)?;
         if let Some(id) = request.change_id.as_deref().filter(|id| !id.is_empty()) {
             return Box::pin(self.writes_of_change(context, &instance, &request, id)).await;
@@ -267,21 +280,6 @@ impl Service {
         Ok((RevisionWindow { ranges: &ranges, has_marks, ..window }.page_with_previous_state(query).await?, current))
     }
 
-    /// The Kubernetes root that `prefix` is below, or else all Kubernetes roots. Empty if there is none, or if the
-    /// cluster does not respond.
-    pub(super) async fn find_kubernetes_roots(&self, instance: &Instance, prefix: &[u8]) -> Vec<Vec<u8>> {
-        let (Some(past), Ok(through)) = (self.past.as_deref(), self.member_targets(instance).await) else {
-            return Vec::new();
-        };
-        let search = async {
-            match cetcd_undo::roots::find_root_of_key(past.live_clusters(), &through, prefix).await? {
-                Some(root) => Ok(vec![root]),
-                None => cetcd_undo::roots::find(past.live_clusters(), &through).await,
-            }
-        };
-        self.with_timeout(INDEX_WAIT_TIMEOUT, search).await.and_then(Result::ok).unwrap_or_default()
-    }
-
     /// The warnings for changes that were read from the cluster.
     pub(super) fn no_archive_warnings(
         &self,
@@ -495,6 +493,7 @@ pub(super) fn to_api_change(change: Change, name: Option<&Name>, callers: &Calle
         object: name.map(|name| format!("{}/{}", name.resource, name.name)),
         namespace: name.map(|name| name.effective_namespace().to_owned()).filter(|namespace| !namespace.is_empty()),
         marks_deletion: effect.marks_for_deletion(),
+        rolled_back: Some(false),
         index: origin.index,
         revision: effect.revision,
         operation: if effect.size.is_some() { "put" } else { "delete" }.to_owned(),

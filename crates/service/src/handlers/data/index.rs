@@ -227,7 +227,14 @@ impl Service {
         }
         if is_partial {
             period.from = std::mem::take(&mut gaps).pop().map(|gap| gap.period.end);
-            warn(text!("Older changes are still being indexed.", "更早的变更仍在建立索引。"));
+            let Text { en, zh } = match period.from.map(format_time_millis) {
+                Some(from) => text!("Changes before {from}", "{from} 之前的变更"),
+                None => text!("Older changes", "更早的变更"),
+            };
+            warn(text!(
+                "{en} are not listed yet, because they are still being indexed.",
+                "{zh}仍在建立索引，暂未列出。"
+            ));
         }
         let archive = self.storage.archives().and_then(|archives| archives.cached_record(id)).unwrap_or_default();
         let real =

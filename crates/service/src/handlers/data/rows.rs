@@ -5,6 +5,7 @@ mod filter;
 pub(super) mod leases;
 pub(super) mod named;
 mod read;
+pub(super) mod reuse;
 pub(super) mod summary;
 pub(super) mod undos;
 
@@ -34,17 +35,34 @@ use super::{
     callers::{self, Callers},
     changes::{CURRENT_TIMELINE, ChangeSource, LiveCluster, REVISIONS_PER_WATCH},
     etcd_users::invalid_parameter,
-    history::{bad_cursor, parse_period, read_from_cluster_warning},
+    history::{bad_cursor, history_unreadable_error, parse_period, read_from_cluster_warning},
+    history_cache::HistoryCache,
     index::{INDEX_WAIT_TIMEOUT, IndexScope, IndexState, IndexingState},
     undo::source::Histories,
 };
-use crate::{Context, Handler, Service, handlers::lookup::page_range};
+use crate::{
+    Context, Handler, Service,
+    handlers::{data::roots::Freshness, lookup::page_range},
+};
 
 /// A page ends after about this many writes, even within a change.
 const MAX_WRITES_PER_PAGE: usize = 50_000;
 
 impl Handler<DescribeEtcdChanges> for Service {
     async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdChangesRequest,
+    ) -> Result<DescribeEtcdChangesResponse, Error> {
+        let instance = self.visible_instance(context, &request.instance_id)?;
+        let mut response = Box::pin(self.list_changes(context, request.clone())).await?;
+        self.restore_log(&instance).await.add_to_list(&request, &mut response, context.language);
+        Ok(response)
+    }
+}
+
+impl Service {
+    async fn list_changes(
         &self,
         context: &Context,
         request: DescribeEtcdChangesRequest,
@@ -91,6 +109,9 @@ impl Handler<DescribeEtcdChanges> for Service {
             shows_callers: callers::may_see_callers(context, id),
             opened: None,
             first: 0,
+            cache: &self.history_cache,
+            request: (id, serde_json::to_string(&request).unwrap_or_default()),
+            writes_read: 0,
             response: DescribeEtcdChangesResponse::default(),
         };
 
@@ -119,7 +140,8 @@ impl Handler<DescribeEtcdChanges> for Service {
 
         let Some(mut indexed) = indexed else {
             let (cluster, _) = self.cluster_for_undo(id, &through).await?;
-            Box::pin(page.add_range(&HistoryRange::from_cluster(cluster, 0..=u64::MAX), after.as_ref())).await?;
+            let uncompacted = HistoryRange::from_cluster(cluster, 0..=u64::MAX);
+            Box::pin(page.add_or_reuse_range(&uncompacted, after.as_ref())).await?;
             let warnings =
                 self.no_archive_warnings(context, id, page.first..=cluster.current, period != Period::default());
             page.response.coverage.warnings.extend(warnings);
@@ -127,10 +149,16 @@ impl Handler<DescribeEtcdChanges> for Service {
         };
         let newest = indexed.history.refresh(id, poll.known.since, IndexScope::Newest, Duration::ZERO).await;
         let is_running = indexed.indexing.is_running();
-        let mut all =
-            history_ranges(id, &indexed, cluster.filter(|_| period == Period::default() && !is_running), &histories);
+        if is_running && !newest.is_running() {
+            // The newest changes may have been indexed after the coverage was read.
+            indexed.coverage = indexed.history.coverage(id).await.map_err(history_unreadable_error)?;
+        }
+        // While older parts are indexed, the cluster supplies only the changes that the archive lacks.
+        let lacks_newest = matches!(newest, IndexingState::Behind | IndexingState::Failed(_));
+        let asked = cluster.filter(|_| period == Period::default() && (!is_running || lacks_newest));
+        let mut all = history_ranges(id, &indexed, asked, &histories);
         if is_running {
-            all.truncate(usize::from(!newest.is_running()));
+            all.truncate(usize::from(!newest.is_running()) + usize::from(asked.is_some()));
         }
         Box::pin(page.fill(&all, after)).await?;
         let mut response = page.response;
@@ -196,6 +224,11 @@ struct PageBuilder<'a> {
     opened: Option<ExpandedLine>,
     /// The oldest revision that the page covers.
     first: u64,
+    cache: &'a HistoryCache,
+    /// The instance, and the request as JSON.
+    request: (&'a InstanceId, String),
+    /// The number of writes that were read for the last range.
+    writes_read: usize,
     response: DescribeEtcdChangesResponse,
 }
 
@@ -231,7 +264,7 @@ impl PageBuilder<'_> {
             if self.response.next.is_some() || !after.as_ref().is_none_or(is_here) {
                 continue;
             }
-            match (self.add_range(stretch, after.take().as_ref()).await, stretch.log) {
+            match (self.add_or_reuse_range(stretch, after.take().as_ref()).await, stretch.log) {
                 // The coverage already says that these changes are missing.
                 (Err(_), ChangeSource::Live(_)) => {}
                 (added, _) => added?,
@@ -299,6 +332,7 @@ impl PageBuilder<'_> {
             read.writes.retain(|write| write.revision > read.first);
             (read.first, read.is_cut) = (read.first + 1, false);
         }
+        self.writes_read = read.writes.len();
         self.annotate(&mut read.writes, &stretch.timeline).await;
 
         let mut listed = self.matching_rows(&read, before);
@@ -345,9 +379,9 @@ fn lacks_deletion_start(writes: &[Write]) -> bool {
 
 impl Service {
     /// The roots of all Kubernetes clusters in an instance.
-    pub(super) async fn all_kubernetes_roots(&self, instance: &Instance) -> Roots {
+    pub(super) async fn all_kubernetes_roots(&self, instance: &Instance, freshness: Freshness) -> Roots {
         let mut roots = Roots::default();
-        for root in self.find_kubernetes_roots(instance, b"").await {
+        for root in Box::pin(self.kubernetes_roots(instance, b"", freshness)).await {
             roots.add(&root);
         }
         roots
@@ -367,7 +401,7 @@ impl Service {
             return (
                 Some(cluster),
                 self.load_histories(context, instance, id, cluster.current).await,
-                self.all_kubernetes_roots(instance).await,
+                self.all_kubernetes_roots(instance, Freshness::Recent).await,
             );
         }
         let id = self.view.status(&instance.id).and_then(|status| status.cluster_id).unwrap_or(0);

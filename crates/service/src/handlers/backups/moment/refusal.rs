@@ -71,6 +71,15 @@ pub fn not_covered<T: Display>(Text { en, zh }: Text<&str>, value: T, before: Op
     )
 }
 
+pub fn ambiguous_revision(revision: i64, timelines: &[String]) -> Error {
+    let list = timelines.join(", ");
+    refusal!(
+        OperationDenied,
+        "Revision {revision} is ambiguous, because several timelines have it: {list}. Choose one with --timeline, or restore to a time.",
+        "修订版本 {revision} 有歧义，多条时间线都包含它：{list}。请用 --timeline 选择其中一条，或改为按时间恢复。"
+    )
+}
+
 pub fn unobserved_time(time: Timestamp, before: Point, after: Timestamp) -> Error {
     let Point { time: before, revision, .. } = before;
     refusal!(

@@ -18,15 +18,22 @@ const MAX_LEASES: usize = 1000;
 pub(in super::super) struct LeaseChecker<'a> {
     cluster: Option<LiveCluster<'a>>,
     alive: HashMap<i64, bool>,
+    was_needed: bool,
 }
 
 impl<'a> LeaseChecker<'a> {
     pub fn new(cluster: Option<LiveCluster<'a>>) -> Self {
-        Self { cluster, alive: HashMap::new() }
+        Self { cluster, alive: HashMap::new(), was_needed: false }
+    }
+
+    /// Whether any result has depended on a lease.
+    pub fn was_needed(&self) -> bool {
+        self.was_needed
     }
 
     /// Returns false if some of the leases remain unknown.
     pub async fn check_leases(&mut self, mut leases: Vec<i64>) -> Result<bool, Error> {
+        self.was_needed |= !leases.is_empty();
         leases.dedup();
         leases.retain(|lease| !self.alive.contains_key(lease));
         let Some(LiveCluster { id, live, through, .. }) = self.cluster else { return Ok(leases.is_empty()) };

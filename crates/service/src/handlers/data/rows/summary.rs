@@ -90,8 +90,8 @@ pub(in super::super) fn summarize_row(row: &Row<'_>) -> Text {
         let Text { en: others, zh } =
             if row.writes.len() > count { Text::new(" and other keys", "等键 ") } else { Text::new("", "") };
         return text!(
-            "updated {key}{others} {count} times (the ID is the last)",
-            "更新了 {key} {zh}{count} 次（ID 为最后一次）"
+            "updated {key}{others} {count} times (this ID undoes only the last update)",
+            "更新了 {key} {zh}{count} 次（此 ID 只撤销最后一次更新）"
         );
     }
     let Text { en, zh } = describe_effects(row);
@@ -156,5 +156,6 @@ pub(super) fn to_api_row(row: &Row<'_>, timeline: &str, undos: &Undos, language:
         deleted_count: row.count(Action::Delete) as u64,
         change_count: row.changes as u64,
         running: row.is_running,
+        rolled_back: Some(false),
     }
 }

@@ -11,7 +11,7 @@ use cetcd_undo::Source;
 use super::super::rows::summary::{action_verb, summarize_row};
 
 /// If an operation has more folders, their parents are listed.
-const MAX_FOLDERS: usize = 500;
+const MAX_FOLDERS: usize = 12;
 /// The most keys that are named as left out of a burst.
 const MAX_EXCLUDED_KEYS: usize = 20;
 

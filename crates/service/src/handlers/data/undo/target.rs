@@ -16,6 +16,7 @@ use super::{
         index::IndexScope,
         keyspace,
         polls::PollState,
+        roots::Freshness,
         rows::named::ChangeLookup,
     },
     ReadyOrProgress, UndoJob, UndoTarget,
@@ -120,7 +121,7 @@ impl TargetResolver<'_> {
             cluster: Some(self.cluster),
             histories: &self.histories,
             source: &request.source,
-            roots: &self.service.all_kubernetes_roots(self.instance).await,
+            roots: &self.service.all_kubernetes_roots(self.instance, Freshness::Present).await,
             since: known.since,
         };
         Box::pin(of_changes::resolve_change_ids(&lookup, ids, request.revision)).await
