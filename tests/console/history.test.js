@@ -92,12 +92,15 @@ chapter('a change is compared, previewed, undone and reversed', async ({ page })
   assert.match(kv('get', '/orders/', '--prefix'), /one[\s\S]*two[\s\S]*later/);
   await button('Reverse this undo').click();
   await dialog().getByText('This undo will delete 2 keys.').waitFor();
+  await button('Delete 2 keys').click();
+  await dialog().getByText('Keys deleted: 2. Skipped: 0.').waitFor();
   await button('Close').click();
 });
 
 chapter('the line of an undo names its change and opens to its parts', async ({ page }) => {
   kv('put', '/stock/a/1', 'one');
-  kv('put', '/stock/b/1', 'two');
+  // A value that is too large to share a transaction gives the undo two parts.
+  kv('put', '/stock/b/1', 'two'.repeat(1500));
   kv('del', '/stock/', '--prefix');
   const [{ Id }] = JSON.parse(cetcd('history', NAME, '-o', 'json')).Changes;
   cetcd('undo', NAME, '--change', Id, '--yes');

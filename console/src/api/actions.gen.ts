@@ -36,6 +36,7 @@ import type {
   EtcdKeyDifference,
   EtcdKeyRange,
   EtcdKeyUndo,
+  EtcdPastRestore,
   EtcdKeyWrite,
   EtcdKeyspace,
   EtcdLease,
@@ -708,6 +709,7 @@ export interface DescribeEtcdChangesRequest {
 
 export interface DescribeEtcdChangesResponse {
   Changes: EtcdChange[]
+  Restores: EtcdPastRestore[]
   HiddenCount: number
   Next?: string | null
   Coverage: EtcdHistoryCoverage
@@ -2140,6 +2142,7 @@ export interface UndoEtcdKeysResponse {
   Progress?: EtcdReadProgress | null
   Next?: string | null
   DoneCount: number
+  DeletedCount: number
   Skipped: EtcdKeyUndo[]
   RequestId: string
 }

@@ -225,6 +225,15 @@ export interface EtcdChange {
   DeletedCount: number
   ChangeCount: number
   Running: boolean
+  RolledBack?: boolean | null
+}
+
+export interface EtcdPastRestore {
+  Position: number
+  Time: string
+  SnapshotName: string
+  Revision: number
+  Summary: string
 }
 
 export interface EtcdClient {
@@ -342,6 +351,7 @@ export interface EtcdKeyChange {
   Revision: number
   Operation: string
   MarksDeletion: boolean
+  RolledBack?: boolean | null
   Cause: string
   Key: string
   Encoded: string

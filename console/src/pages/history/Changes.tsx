@@ -18,14 +18,14 @@ import { useShownInstance } from '../instance/context'
 import { encoded, escaped } from '../keys/value'
 import { ArchiveOffer, Coverage } from './Coverage'
 import { Difference } from './Difference'
-import { Earlier, LARGE_DELETION, operationOf, useChangeList, useChanges } from './pages'
+import { Earlier, isChange, LARGE_DELETION, type Line, operationOf, useChangeList, useChanges } from './pages'
 import { Undo, UndoChange } from './Undo'
 import { Writer } from './Writer'
 
 const KEYS_PER_PAGE = 10
 const PARTS_PER_PAGE = 20
 
-const idOf = (change: EtcdChange) => `${change.Timeline}/${change.Id}`
+const idOf = (line: Line) => (isChange(line) ? `${line.Timeline}/${line.Id}` : `restore/${line.Time}`)
 
 export function Changes() {
   const t = useT()
@@ -108,15 +108,15 @@ function Filters() {
 function Listed({ id, list, writable }: { id: string; list: ReturnType<typeof useChangeList>; writable: boolean }) {
   const t = useT()
   const [undoing, setUndoing] = useState<EtcdChange>()
-  const { read, coverage, changes } = list
+  const { read, coverage, lines } = list
   return (
     <>
       {read.isPending && <Waiting />}
       {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
-      {coverage?.Indexing === false && changes.length === 0 && !read.hasNextPage && <p>{t('history.none')}</p>}
-      {changes.length > 0 && (
+      {coverage?.Indexing === false && lines.length === 0 && !read.hasNextPage && <p>{t('history.none')}</p>}
+      {lines.length > 0 && (
         <Scrolling label={t('changes.title')}>
-          <Lines id={id} changes={changes} writable={writable} onUndo={setUndoing} />
+          <Lines id={id} changes={lines} writable={writable} onUndo={setUndoing} />
         </Scrolling>
       )}
       <Earlier read={read} />
@@ -128,7 +128,7 @@ function Listed({ id, list, writable }: { id: string; list: ReturnType<typeof us
 
 interface LinesProps {
   id: string
-  changes: EtcdChange[]
+  changes: Line[]
   writable: boolean
   onUndo: (change: EtcdChange) => void
   /** The folded line that has these changes. Its ID can equal that of one of them. */
@@ -138,7 +138,7 @@ interface LinesProps {
 function Lines({ changes, parent = '', ...shared }: LinesProps) {
   const t = useT()
   const { isOpen, disclose } = useDisclosure()
-  const rowId = (change: EtcdChange) => `${parent}${idOf(change)}`
+  const rowId = (change: Line) => `${parent}${idOf(change)}`
   const writer = ({ Callers, Tools, Users }: EtcdChange) => (
     <Writer callers={Callers ?? []} client={Tools.join(', ') || Users.join(', ')} />
   )
@@ -148,18 +148,26 @@ function Lines({ changes, parent = '', ...shared }: LinesProps) {
     <Table
       rows={changes}
       id={rowId}
-      below={(change) => isOpen(rowId(change)) && details(change)}
+      below={(change) => isChange(change) && isOpen(rowId(change)) && details(change)}
       columns={[
-        { title: t('history.change'), className: 'wrap', cell: (change) => disclose(rowId(change), change.Summary) },
+        {
+          title: t('history.change'),
+          className: 'wrap',
+          cell: (change) =>
+            isChange(change) ? disclose(rowId(change), change.Summary) : <strong>{change.Summary}</strong>,
+        },
         { title: t('metrics.time'), cell: ({ Time }) => <ExactTime at={Time} precise /> },
-        { title: t('changes.by'), cell: writer },
-        { title: t('changes.id'), className: 'mono wrap', cell: (change) => change.Id },
+        { title: t('changes.by'), cell: (change) => (isChange(change) ? writer(change) : '–') },
+        { title: t('changes.id'), className: 'mono wrap', cell: (change) => (isChange(change) ? change.Id : '–') },
       ]}
-      actions={(change) => (
-        <RowButton needs="DescribeEtcdUndo" className="row-link" onClick={() => shared.onUndo(change)}>
-          {t(shared.writable ? 'history.undo' : 'undo.preview')}
-        </RowButton>
-      )}
+      actions={(change) =>
+        isChange(change) &&
+        !change.RolledBack && (
+          <RowButton needs="DescribeEtcdUndo" className="row-link" onClick={() => shared.onUndo(change)}>
+            {t(shared.writable ? 'history.undo' : 'undo.preview')}
+          </RowButton>
+        )
+      }
     />
   )
 }

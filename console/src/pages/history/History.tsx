@@ -119,8 +119,14 @@ function Timeline({ request, value, onUndo }: TimelineProps) {
   const t = useT()
   const { isOpen, disclose } = useDisclosure()
   const { read, coverage, changes } = useChanges({ ...request, WithValues: true, Limit: PAGE })
-  useSameMoment(value, changes[0]?.Revision, () => void read.refetch({ cancelRefetch: false }))
+  useSameMoment(
+    value,
+    changes.find((change) => !change.RolledBack)?.Revision,
+    () => void read.refetch({ cancelRefetch: false }),
+  )
   const idOf = (change: EtcdKeyChange) => `${change.Timeline}/${change.Revision}/${change.Encoded}`
+  const operation = (change: EtcdKeyChange) =>
+    change.RolledBack ? t('history.rolledBack', { change: t(operationOf(change)) }) : t(operationOf(change))
   const user = ({ Caller, User, PossibleUsers }: EtcdKeyChange) => {
     const users = PossibleUsers.map((name) => name || '–').join(', ')
     return <Writer callers={Caller ? [Caller] : []} client={User ?? (users && t('history.oneOf', { users }))} />
@@ -138,7 +144,7 @@ function Timeline({ request, value, onUndo }: TimelineProps) {
             id={idOf}
             below={(change) => isOpen(idOf(change)) && <Difference before={change.Previous} after={change.Value} />}
             columns={[
-              { title: t('history.change'), cell: (change) => disclose(idOf(change), t(operationOf(change))) },
+              { title: t('history.change'), cell: (change) => disclose(idOf(change), operation(change)) },
               { title: t('metrics.time'), cell: (change) => <When change={change} /> },
               { title: t('audit.who'), cell: user },
               { title: t('history.cause'), cell: (change) => t.word('cause', causeOf(change)) },

@@ -25,7 +25,7 @@ import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
 import { type Applied, apply, type Preview, preview } from './batches'
 import { Difference } from './Difference'
-import { describePlan } from './plan'
+import { describeAction, describePlan, describeResult } from './plan'
 import { ReadProgress } from './ReadProgress'
 
 export interface UndoTarget {
@@ -189,9 +189,8 @@ function Frame({ title, undo, request, note, writable, onClose, children }: Fram
   const { previewed, applied, busy, error } = undo
   const canApply = !busy && !!previewed?.count && !previewed.summary.LacksRoom && !applied?.isComplete
   const totals = applied ?? previewed
-  const outcome = applied
-    ? t('undo.applied', { count: applied.count, skipped: applied.skipped })
-    : previewed && describePlan(t, previewed.summary.Groups)
+  const groups = previewed?.summary.Groups ?? []
+  const outcome = applied ? describeResult(t, groups, applied) : previewed && describePlan(t, groups)
   const summary = applied?.last ?? previewed?.summary
   const isUnfinished = !!summary?.RemainingCount || !!applied?.removed
   const reverse = () => {
@@ -219,7 +218,7 @@ function Frame({ title, undo, request, note, writable, onClose, children }: Fram
           </Button>
           {writable && (
             <Button theme="danger" disabled={!canApply} onClick={() => void undo.putBack()}>
-              {t('undo.apply')}
+              {describeAction(t, groups)}
             </Button>
           )}
         </>

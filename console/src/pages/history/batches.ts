@@ -1,6 +1,6 @@
 // The requests of an undo.
 
-import { call } from '../../api/client'
+import { ApiError, call } from '../../api/client'
 import { pause } from '../../api/repeat'
 import type {
   DescribeEtcdUndoRequest,
@@ -21,7 +21,7 @@ const REWRITES = 2
 const settle = () => new Promise((resolve) => setTimeout(resolve, SETTLE))
 
 export interface Totals {
-  /** Keys that are put back. */
+  /** Keys that are written or deleted. */
   count: number
   skipped: number
   /** The first keys of a preview, or the first keys that an undo skipped. */
@@ -36,6 +36,8 @@ export interface Preview extends Totals {
 }
 
 export interface Applied extends Totals {
+  /** The keys among `count` that were deleted. */
+  deleted: number
   /** The objects that were removed or changed again, once that was checked. */
   removed?: number
   /** Whether another program changed some of them. */
@@ -77,18 +79,29 @@ export async function* preview(
   }
 }
 
+/** Returns `undefined` if the rate limit refused the request, which then changed nothing. */
+async function send(request: UndoEtcdKeysRequest) {
+  try {
+    return await call('UndoEtcdKeys', request)
+  } catch (error) {
+    if (error instanceof ApiError && error.code.startsWith('RequestLimitExceeded')) return undefined
+    throw error
+  }
+}
+
 /** Yields the totals after every batch. */
 async function* write(request: UndoEtcdKeysRequest, before: Applied): AsyncGenerator<Applied, Applied> {
   let totals = before
   let after: string | undefined
   for (;;) {
-    const batch = await call('UndoEtcdKeys', { ...request, After: after })
-    if (batch.Preparing) {
+    const batch = await send({ ...request, After: after })
+    if (!batch || batch.Preparing) {
       await pause()
     } else {
       totals = {
         ...totals,
         count: totals.count + batch.DoneCount,
+        deleted: totals.deleted + batch.DeletedCount,
         skipped: totals.skipped + batch.Skipped.length,
         rows: [...totals.rows, ...batch.Skipped].slice(0, MOST_ROWS),
       }
@@ -116,7 +129,7 @@ async function removedBy(request: UndoEtcdKeysRequest): Promise<EtcdKeyUndo[]> {
 
 /** Writes the keys, puts back what a stopped deletion still removed, and checks that Kubernetes keeps its objects. */
 export async function* apply({ request, summary }: Preview): AsyncGenerator<Applied> {
-  let totals: Applied = yield* write(request, { count: 0, skipped: 0, rows: [], isComplete: false })
+  let totals: Applied = yield* write(request, { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false })
   yield totals
   if (summary.StopsDeletion || (summary.NeedsCheck && totals.count > 0)) {
     const applied = [request]
@@ -128,7 +141,8 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
       for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted })) again = step
       if (again && (request.ChangeIds || again.summary.RemainingCount > 0)) totals = { ...totals, last: again.summary }
       if (!again?.count) break
-      totals = { ...totals, count: (yield* write(again.request, totals)).count }
+      const { count, deleted } = yield* write(again.request, totals)
+      totals = { ...totals, count, deleted }
       applied.push(again.request)
     }
     const check = async () => (await Promise.all(applied.map(removedBy))).flat()

@@ -4,9 +4,12 @@ import { type UseInfiniteQueryResult, useInfiniteQuery } from '@tanstack/react-q
 import { call } from '../../api/client'
 import type {
   DescribeEtcdChangesRequest,
+  DescribeEtcdChangesResponse,
   DescribeEtcdHistoryRequest,
+  EtcdChange,
   EtcdHistoryCoverage,
   EtcdKeyChange,
+  EtcdPastRestore,
 } from '../../api/types'
 import { type Key, useT } from '../../i18n'
 import { useSession } from '../../session'
@@ -49,6 +52,16 @@ export function useChanges(request: DescribeEtcdHistoryRequest) {
   return { ...rest, changes: pages.flatMap((page) => page.Changes) }
 }
 
+export type Line = EtcdChange | EtcdPastRestore
+
+export const isChange = (line: Line): line is EtcdChange => 'Id' in line
+
+/** The changes of a page, with its restores between them. */
+function withRestores({ Changes, Restores }: DescribeEtcdChangesResponse): Line[] {
+  const before = (position: number) => Restores.filter((restore) => restore.Position === position)
+  return [...Changes.flatMap((change, position) => [...before(position), change]), ...before(Changes.length)]
+}
+
 /** Changes as the server groups them. */
 export function useChangeList(request: DescribeEtcdChangesRequest, enabled = true) {
   const { pages, ...rest } = usePages(
@@ -57,7 +70,7 @@ export function useChangeList(request: DescribeEtcdChangesRequest, enabled = tru
     enabled,
   )
   const hidden = pages.reduce((sum, page) => sum + page.HiddenCount, 0)
-  return { ...rest, hidden, changes: pages.flatMap((page) => page.Changes) }
+  return { ...rest, hidden, changes: pages.flatMap((page) => page.Changes), lines: pages.flatMap(withRestores) }
 }
 
 export function operationOf(change: EtcdKeyChange): Key {

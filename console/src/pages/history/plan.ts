@@ -1,4 +1,4 @@
-// Describes what an undo will do.
+// Describes what an undo will do, and what it did.
 
 import type { EtcdUndoGroup } from '../../api/types'
 import type { Translate } from '../../i18n'
@@ -28,4 +28,33 @@ export function describePlan(t: Translate, groups: EtcdUndoGroup[]): string {
       groups.filter((group) => group.SkipReason),
     ),
   ].join(t.language === 'zh' ? '' : ' ')
+}
+
+/** The numbers of keys that an undo will write and delete. */
+function planned(groups: EtcdUndoGroup[]) {
+  const sum = (isDeletion: boolean) =>
+    groups
+      .filter((group) => !group.SkipReason && (group.Operation === 'delete') === isDeletion)
+      .reduce((total, group) => total + group.Count, 0)
+  return { writes: sum(false), deletions: sum(true) }
+}
+
+/** The label of the button that applies an undo. It names any deletions. */
+export function describeAction(t: Translate, groups: EtcdUndoGroup[]): string {
+  const { writes, deletions } = planned(groups)
+  if (deletions === 0) return t('undo.apply')
+  const count = deletions.toLocaleString(t.language)
+  if (writes > 0) return t('undo.applyBoth', { count })
+  return deletions === 1 ? t('undo.applyDeletion') : t('undo.applyDeletions', { count })
+}
+
+export function describeResult(
+  t: Translate,
+  groups: EtcdUndoGroup[],
+  { count, deleted, skipped }: { count: number; deleted: number; skipped: number },
+): string {
+  const { writes, deletions } = planned(groups)
+  if (deletions === 0) return t('undo.applied', { count, skipped })
+  if (writes === 0) return t('undo.appliedDeletions', { deleted, skipped })
+  return t('undo.appliedBoth', { count: count - deleted, deleted, skipped })
 }
