@@ -246,7 +246,7 @@ def test_a_script_amid_heartbeats_takes_one_command(start):
     assert page["Changes"] + store.history("--open", script["Id"], "-n", "200", "--after", page["Next"])["Changes"] == parts
     command = re.search(r"To undo them all, run `cetcd (.*?)`", store.undo("--change", parts[150]["Id"]))[1]
     output = output_of(store.server, *shlex.split(command))
-    assert all(f"/app/{number}/* (1)" in output for number in range(300))
+    assert "/app/* (300)" in " ".join(output.split())
     assert store.client.prefix("/") == {**dict.fromkeys(keys, "good"), "/app/heartbeat": "299"}
 
 

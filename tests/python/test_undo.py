@@ -102,7 +102,8 @@ def test_large_undo_to_a_compacted_time_continues_after_a_crash(cluster):
     server.start()
     output = output_of(server, "undo", cluster.id, "--prefix", "/d/", "--to", str(revision), "--preview-revision", str(broken))
     assert "2000 of 2600 keys" in output
-    assert (client.prefix("/d/"), client.status()["revision"]) == (wanted, broken + 2600)
+    assert client.prefix("/d/") == wanted
+    assert client.status()["revision"] - broken == 63 + 63 + 38, "16 keys share a revision, and none is written twice"
     assert cluster.undo("/d/", revision)["TotalCount"] == 0
 
 

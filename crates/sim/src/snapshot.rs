@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use crate::{Sim, host::ProcessState};
 
 /// The fields that depend on times, on random names or on the number of attempts.
-const VOLATILE_FIELDS: [&str; 29] = [
+const VOLATILE_FIELDS: [&str; 30] = [
     "next_event",
     "created_at",
     "updated_at",
@@ -31,6 +31,7 @@ const VOLATILE_FIELDS: [&str; 29] = [
     "restore",
     "refused_restore",
     "restore_notes",
+    "past_restores",
     "revision",
     "raised_to",
     "above",
