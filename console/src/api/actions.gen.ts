@@ -36,6 +36,7 @@ import type {
   EtcdKeyDifference,
   EtcdKeyRange,
   EtcdKeyUndo,
+  EtcdPastRestore,
   EtcdKeyWrite,
   EtcdKeyspace,
   EtcdLease,
@@ -710,6 +711,7 @@ export interface DescribeEtcdChangesRequest {
 
 export interface DescribeEtcdChangesResponse {
   Changes: EtcdChange[]
+  Restores: EtcdPastRestore[]
   HiddenCount: number
   Next?: string | null
   Coverage: EtcdHistoryCoverage
@@ -2156,6 +2158,7 @@ export interface UndoEtcdKeysResponse {
   Progress?: EtcdReadProgress | null
   Next?: string | null
   DoneCount: number
+  DeletedCount: number
   Skipped: EtcdKeyUndo[]
   RequestId: string
 }
