@@ -74,7 +74,7 @@ impl Client {
     /// or the machine's own if that is `None`.
     pub fn new(endpoint: &str, ca_pem: Option<&[u8]>, key: Key, region: &str) -> Result<Self, CaError> {
         let (endpoint, region) = (endpoint.to_owned(), region.to_owned());
-        let (transport, clock_offset) = (Transport::new(ca_pem)?, Arc::default());
+        let (transport, clock_offset) = (Transport::new(&endpoint, ca_pem)?, Arc::default());
         Ok(Self { transport, endpoint, clock_offset, key, region, language: None, dry_run: false })
     }
 

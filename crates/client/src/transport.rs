@@ -20,7 +20,8 @@ const MAX_RESPONSE_BYTES: u64 = 50 * 1024 * 1024;
 /// How long an idle connection is kept for reuse.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Sends HTTP requests, without a proxy. Clones share their connections.
+/// Sends HTTP requests, without a proxy. Follows no redirect, because a signature or a ticket is for one host.
+/// Clones share their connections.
 #[derive(Clone)]
 pub struct Transport(Client, TrustedCertificates);
 
@@ -53,12 +54,16 @@ pub struct Download {
 }
 
 impl Transport {
-    /// Trusts the certificates in `ca_pem`, or the machine's own if it is `None`.
-    pub fn new(ca_pem: Option<&[u8]>) -> Result<Self, CaError> {
-        let trust = ca_pem.map_or_else(|| Ok(TrustedCertificates::system_on_demand()), trust_only)?;
+    /// A transport for `endpoint`. Trusts the certificates in `ca_pem`, or the machine's own if it is `None`.
+    pub fn new(endpoint: &str, ca_pem: Option<&[u8]>) -> Result<Self, CaError> {
+        let trust = match ca_pem {
+            Some(pem) => trust_only(pem)?,
+            // Reading the machine's certificates slows a short command. With no proxy and no redirect, nothing uses them.
+            None if endpoint.starts_with("http://") => TrustedCertificates::default(),
+            None => TrustedCertificates::system(),
+        };
         let client = Client::new(Options {
             trust: trust.clone(),
-            follow_redirects: true,
             total_timeout: Some(REQUEST_TIMEOUT),
             max_body_bytes: Some(MAX_RESPONSE_BYTES),
             keep_alive: Some(KEEP_ALIVE),
@@ -76,10 +81,15 @@ impl Transport {
             request = request.header(*name, *value);
         }
         let request = request.body(Bytes::copy_from_slice(body)).map_err(|error| unreachable(error.into()))?;
-        Ok(self.0.fetch(request).map_err(unreachable)?.into())
+        let response = self.0.fetch(request).map_err(unreachable)?;
+        if response.status().is_redirection() {
+            let reason = "a request body is not sent to another URL; use the final URL";
+            return Err(unreachable(cetcd_http::Error::Redirect(reason)));
+        }
+        Ok(response.into())
     }
 
-    /// Gets `path`, with the limits of a download. Follows no redirect, because a header carries a ticket.
+    /// Gets `path`, with the limits of a download.
     pub fn get(&self, (endpoint, path): (&str, &str), headers: &[(&str, &str)]) -> Result<Download, Error> {
         let client = Client::new(Options {
             trust: self.1.clone(),
@@ -143,7 +153,39 @@ fn trust_only(pem: &[u8]) -> Result<TrustedCertificates, CaError> {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        io::{BufRead, BufReader, Write},
+        net::TcpListener,
+    };
+
     use super::*;
+
+    #[test]
+    fn plain_endpoint_does_not_read_the_machine_s_certificates() {
+        let Transport(_, trust) = Transport::new("http://127.0.0.1", None).unwrap();
+        assert!(trust.is_empty());
+    }
+
+    #[test]
+    fn redirect_to_https_asks_for_the_final_url() {
+        for status in ["301 Moved Permanently", "308 Permanent Redirect"] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().unwrap();
+            let server = std::thread::spawn(move || {
+                let mut stream = BufReader::new(listener.accept().unwrap().0);
+                (&mut stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+                let response =
+                    format!("HTTP/1.1 {status}\r\nlocation: https://{address}/\r\ncontent-length: 0\r\n\r\n");
+                stream.get_mut().write_all(response.as_bytes()).unwrap();
+            });
+
+            let endpoint = format!("http://{address}");
+            let result = Transport::new(&endpoint, None).unwrap().post(&endpoint, &[], b"");
+
+            assert!(matches!(result, Err(Error::NoResponse { reason, .. }) if reason.ends_with("use the final URL")));
+            server.join().unwrap();
+        }
+    }
 
     #[test]
     fn ca_file_needs_a_valid_certificate() {

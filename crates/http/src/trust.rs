@@ -4,19 +4,15 @@
 //! both in a server certificate. So a certificate that is itself in the CA file, byte for byte, needs no chain. Its dates and
 //! its host name are still checked, and the server must still prove that it has the key.
 
-use std::{
-    path::Path,
-    sync::{Arc, OnceLock},
-};
+use std::{path::Path, sync::Arc};
 
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
         WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_cert_signed_by_trust_anchor, verify_server_name,
+        verify_server_name,
     },
-    crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
@@ -26,8 +22,6 @@ use rustls::{
 pub struct TrustedCertificates {
     roots: RootCertStore,
     from_file: Vec<CertificateDer<'static>>,
-    /// Whether the machine's certificates are trusted, and have not been read yet.
-    is_deferred: bool,
 }
 
 /// Why a CA file cannot be used. The caller adds the file's name and the setting that it came from.
@@ -46,7 +40,7 @@ pub enum CaFileError {
 
 impl Default for TrustedCertificates {
     fn default() -> Self {
-        Self { roots: RootCertStore::empty(), from_file: Vec::new(), is_deferred: false }
+        Self { roots: RootCertStore::empty(), from_file: Vec::new() }
     }
 }
 
@@ -58,12 +52,6 @@ impl TrustedCertificates {
         trust
     }
 
-    /// Like [`Self::system`], but reads the certificates at a client's first TLS handshake. A short command that uses
-    /// plain HTTP then does not pay for them.
-    pub fn system_on_demand() -> Self {
-        Self { is_deferred: true, ..Self::default() }
-    }
-
     /// Also trusts every certificate in a PEM file.
     pub fn with_ca_file(self, path: &Path) -> Result<Self, CaFileError> {
         self.with_pem(cetcd_text::read_pem(path).map_err(CaFileError::Read)?.as_bytes())
@@ -71,9 +59,6 @@ impl TrustedCertificates {
 
     /// Also trusts every certificate in the content of a PEM file.
     pub fn with_pem(mut self, pem: &[u8]) -> Result<Self, CaFileError> {
-        if self.is_deferred {
-            self = Self::system();
-        }
         for certificate in CertificateDer::pem_slice_iter(pem) {
             let certificate = certificate.map_err(|error| CaFileError::NotPem(error.to_string()))?;
             self.roots.add(certificate.clone()).map_err(|_| CaFileError::InvalidCertificate)?;
@@ -84,7 +69,7 @@ impl TrustedCertificates {
 
     /// Whether no certificate is trusted, so that every HTTPS request fails.
     pub fn is_empty(&self) -> bool {
-        if self.is_deferred { Self::system().is_empty() } else { self.roots.is_empty() }
+        self.roots.is_empty()
     }
 
     pub(crate) fn client_config(&self) -> ClientConfig {
@@ -92,11 +77,6 @@ impl TrustedCertificates {
         let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default TLS versions");
-        if self.is_deferred {
-            let verifier =
-                SystemVerifier { roots: OnceLock::new(), algorithms: provider.signature_verification_algorithms };
-            return config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
-        }
         let roots = Arc::new(self.roots.clone());
         if self.from_file.is_empty() {
             return config.with_root_certificates(roots).with_no_client_auth();
@@ -105,52 +85,6 @@ impl TrustedCertificates {
         let chains = chains.expect("the roots include the CA file's certificates");
         let verifier = Verifier { chains, trusted: self.from_file.clone() };
         config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth()
-    }
-}
-
-/// Makes the checks of rustls' own verifier, against the machine's certificates. It reads them on first use.
-#[derive(Debug)]
-struct SystemVerifier {
-    roots: OnceLock<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for SystemVerifier {
-    fn verify_server_cert(
-        &self,
-        presented: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let roots = self.roots.get_or_init(|| TrustedCertificates::system().roots);
-        let parsed = ParsedCertificate::try_from(presented)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, self.algorithms.all)?;
-        verify_server_name(&parsed, name)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }
 
