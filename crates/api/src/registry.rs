@@ -161,6 +161,7 @@ macro_rules! for_each_action {
             MoveEtcdLeader,
             OpenEtcdEventStream,
             PauseEtcdInstance,
+            RecordEtcdKeyImport,
             RecoverEtcdInstance,
             RedeemDeviceSignIn,
             RedeemSignInCode,

@@ -120,6 +120,8 @@ enumeration! {
         Put = "kv put",
         /// Reads and writes the keys of a file.
         Import = "kv import",
+        /// Also deletes the keys that the file lacks.
+        Prune = "kv import --prune",
         /// Deletes keys.
         Delete = "kv del",
     }

@@ -18,6 +18,7 @@ pub mod external_metrics;
 pub mod feed;
 mod fingerprint;
 pub mod grant;
+pub mod import;
 mod in_flight;
 mod large;
 mod login;

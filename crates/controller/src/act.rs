@@ -429,6 +429,7 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
         .delete(records::instance_key(id))
         .delete(records::status_key(id))
         .delete(cetcd_store::holds::key(id))
+        .delete(cetcd_store::key_imports::key(id))
         .delete(cetcd_store::undos::key(id))
         .delete_prefix(cetcd_store::callers::prefix(id))
         .delete_prefix(records::policies_prefix(id))

@@ -75,7 +75,7 @@ impl<'a> Row<'a> {
     /// The Kubernetes namespace or top-level key prefix of the row's writes, or `_all` if they span several. This can
     /// differ from `id.scope`, which may be another key prefix.
     pub fn scope(&self) -> String {
-        if self.id.folder().is_none() {
+        if self.id.folder().is_none() && !matches!(self.id.only, ChangeFilter::Import(_)) {
             return self.id.scope.clone();
         }
         let scope = id::scope_of(self.first_write());

@@ -52,13 +52,14 @@ use crate::{
 const AUDIT_ORIGIN_FILE: &str = "audit.origin";
 
 /// Changes to these records are not worth an upload of their own.
-const MINOR_PREFIXES: [&str; 6] = [
+const MINOR_PREFIXES: [&str; 7] = [
     cetcd_archive::record::PREFIX,
     records::EVENTS_PREFIX,
     records::ALERTS_PREFIX,
     usage::USAGE_PREFIX,
     records::KEY_USES_PREFIX,
     cetcd_store::callers::PREFIX,
+    cetcd_store::key_imports::PREFIX,
 ];
 /// How long startup waits for backup storage to respond.
 const STARTUP_CHECK_TIMEOUT: Duration = Duration::from_secs(3);

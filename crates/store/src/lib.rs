@@ -37,6 +37,7 @@ pub mod issued;
 pub mod kept_archive;
 pub mod kept_data;
 pub mod kept_users;
+pub mod key_imports;
 pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;

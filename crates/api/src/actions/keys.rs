@@ -1,6 +1,6 @@
 //! Actions that read and edit the keys and leases of a cluster. All are extensions.
 
-use crate::structures::{EtcdKey, EtcdKeyRange, EtcdKeyWrite, EtcdLease};
+use crate::structures::{EtcdImportedKeys, EtcdKey, EtcdKeyDeletion, EtcdKeyRange, EtcdKeyWrite, EtcdLease};
 
 action! {
     /// Lists the keys of an instance in key order, one page at a time, or returns a single key with its value.
@@ -94,8 +94,12 @@ action! {
             /// Attaches the key to a new lease of 1 to 9,000,000,000 seconds. Requires Unconditional.
             "TtlSeconds" ttl_seconds: Option<u64> => range(1, 9_000_000_000), example("60");
             /// Up to 63 other keys to write in the same transaction. If any key has changed, none is written. Cannot be
-            /// combined with Unconditional.
-            "OtherKeys" other_keys: Option<Vec<EtcdKeyWrite>> => items(0, 63);
+            /// combined with Unconditional. With ImportId, up to 1999.
+            "OtherKeys" other_keys: Option<Vec<EtcdKeyWrite>> => items(0, 1999);
+            /// A random number, 1 to 4,294,967,295, that all requests of one import share. History lists them as one
+            /// change. The keys are written in several transactions, and one that has changed is skipped. Requires
+            /// ModRevision.
+            "ImportId" import_id: Option<u64> => range(1, 4_294_967_295), example("7");
         }
         response: SetEtcdKeyResponse {
             /// The revision of the write.
@@ -104,9 +108,11 @@ action! {
             "Lease" lease: Option<String> => example("694d7c1e");
             /// The TTL of that lease. etcd raises one that is shorter than an election.
             "TtlSeconds" ttl_seconds: Option<u64> => example("60");
+            /// The outcome. Null without ImportId.
+            "Imported" imported: Option<EtcdImportedKeys>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Key":"L2E=","Content":"MQ==","ModRevision":0}"#,
-        example_response: r#"{"Response":{"Revision":2,"Lease":null,"TtlSeconds":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Revision":2,"Lease":null,"TtlSeconds":null,"Imported":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
@@ -137,15 +143,60 @@ action! {
             "Unconditional" unconditional: Option<bool> => example("false");
             /// Deletes every key of a hosted instance. Requires AsPrefix and an empty Key. Default: false.
             "AllKeys" all_keys: Option<bool> => example("false");
+            /// Up to 1999 other keys to delete. Requires ImportId.
+            "OtherKeys" other_keys: Option<Vec<EtcdKeyDeletion>> => items(0, 1999);
+            /// Makes the deletions part of this import, as in SetEtcdKey. Requires a ModRevision above 0, and cannot be
+            /// combined with AsPrefix.
+            "ImportId" import_id: Option<u64> => range(1, 4_294_967_295), example("7");
         }
         response: DeleteEtcdKeyResponse {
             /// The cluster's revision after the request.
             "Revision" revision: Option<u64> => example("3");
             /// Number of deleted keys.
             "DeletedCount" deleted_count: Option<u64> => example("1");
+            /// The outcome. Null without ImportId.
+            "Imported" imported: Option<EtcdImportedKeys>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Key":"L2E=","ModRevision":2}"#,
-        example_response: r#"{"Response":{"Revision":3,"DeletedCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Revision":3,"DeletedCount":1,"Imported":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+    }
+}
+
+action! {
+    /// Adds revisions that you wrote directly to etcd to an import of keys, so that history lists them as one change. It
+    /// changes no key. Without Revisions, it only returns the import's ID.
+    changes RecordEtcdKeyImport in "etcd" {
+        access: Secret on Instance("InstanceId"),
+        states: MEMBERS,
+        effects: [GIVES_DATA_ACCESS, SETS_KEYS],
+        extension: true,
+        errors: [
+            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            UnauthorizedOperation,
+        ],
+        request: RecordEtcdKeyImportRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// The import, as in SetEtcdKey. Only the user who began it can add to it.
+            "ImportId" import_id: u64 => range(1, 4_294_967_295), example("7");
+            /// Up to 2000 revisions.
+            "Revisions" revisions: Option<Vec<u64>> => items(0, 2000), range(2, 9_223_372_036_854_775_807), example("[2]");
+            /// Number of keys that they created, 0 to 2000. Default: 0.
+            "CreatedCount" created_count: Option<u64> => range(0, 2000), example("1");
+            /// Number of keys that they updated, 0 to 2000. Default: 0.
+            "UpdatedCount" updated_count: Option<u64> => range(0, 2000), example("0");
+            /// Number of keys that they deleted, 0 to 2000. Default: 0.
+            "DeletedCount" deleted_count: Option<u64> => range(0, 2000), example("0");
+        }
+        response: RecordEtcdKeyImportResponse {
+            /// The ID of the whole import so far, for DescribeEtcdUndo. Null if it has written nothing, or if the
+            /// revisions could not be recorded.
+            "ChangeId" change_id: Option<String> => example("_all:import.7@2");
+            /// Number of keys that ChangeId covers.
+            "KeyCount" key_count: u64 => example("1");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","ImportId":7,"Revisions":[2],"CreatedCount":1}"#,
+        example_response: r#"{"Response":{"ChangeId":"_all:import.7@2","KeyCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

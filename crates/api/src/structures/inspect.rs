@@ -185,6 +185,31 @@ structure! {
 }
 
 structure! {
+    /// A key to delete. This structure is a cetcd extension.
+    in EtcdKeyDeletion {
+        /// The base64-encoded key, at most 4096 characters.
+        "Key" key: String => length(1, 4096), key_name(), example("L2I=");
+        /// The ModRevision that the key had when you read it.
+        "ModRevision" mod_revision: u64 => range(1, 9_223_372_036_854_775_807), example("2");
+    }
+}
+
+structure! {
+    /// The outcome of one request of an import of keys. This structure is a cetcd extension.
+    out EtcdImportedKeys {
+        /// The base64-encoded keys that were left alone, because they changed after you read them.
+        "SkippedKeys" skipped_keys: Vec<String> => example("[\"L2I=\"]");
+        /// The revisions that this request wrote.
+        "Revisions" revisions: Vec<u64> => example("[2]");
+        /// The ID of the whole import so far, for DescribeEtcdUndo. Null if it has written nothing, or if this request
+        /// could not be recorded.
+        "ChangeId" change_id: Option<String> => example("_all:import.7@2");
+        /// Number of keys that ChangeId covers.
+        "KeyCount" key_count: u64 => example("1");
+    }
+}
+
+structure! {
     /// A key, or a range of keys. This structure is a cetcd extension.
     in EtcdKeyRange {
         /// The base64-encoded first key, at most 2,200,000 characters.

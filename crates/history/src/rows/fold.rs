@@ -38,7 +38,8 @@ fn remove_grouped_rows<'r, 'a>(rest: &mut RowGroup<'r, 'a>, groups: Vec<RowGroup
 /// `before`, with the highest position first.
 pub fn folded_rows(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     let rows = group_into_rows(writes, before);
-    let (of_undos, mut rest): (RowGroup<'_, '_>, _) = rows.iter().partition(|row| row.first_write().undo.is_some());
+    let (of_imports, rest): (RowGroup<'_, '_>, RowGroup<'_, '_>) = rows.iter().partition(|row| is_of_import(row));
+    let (of_undos, mut rest): (RowGroup<'_, '_>, _) = rest.into_iter().partition(|row| row.first_write().undo.is_some());
     let mut commands = grouped_by(of_undos, |row| row.first_write().undo);
 
     let found = find_teardowns(&rest);
@@ -61,8 +62,24 @@ pub fn folded_rows(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     lines.extend(series.iter().map(|group| Row { is_running: true, ..join_rows(group) }));
     lines.extend(commands.iter().flat_map(|group| fold_into_bursts(group, writes, |_| true)));
     lines.extend(scripts.iter().flat_map(|group| fold_into_bursts(group, writes, is_id_short_enough)));
+    lines.extend(grouped_by(of_imports, |row| row.first_write().import).iter().map(|group| join_import(group)));
     lines.sort_by_key(|line| Reverse(line.position));
     lines
+}
+
+/// A row that also has other writes, such as a Helm command, keeps its own ID so that those stay reachable.
+fn is_of_import(row: &Row<'_>) -> bool {
+    let import = row.first_write().import;
+    import.is_some() && row.writes.iter().all(|write| write.import == import)
+}
+
+/// Combines the rows of one import. Its ID needs no exceptions, because the import's revisions are recorded.
+fn join_import<'a>(group: &[&Row<'a>]) -> Row<'a> {
+    let line = join_rows(group);
+    let first = line.writes[0];
+    let last = line.writes[line.writes.len() - 1];
+    let id = ChangeId::for_import(first.import.unwrap_or(0), first.revision, last.revision);
+    Row { id, changes: 1, is_frequent: false, ..line }
 }
 
 /// Combines the rows into one, which has all their writes and the ID of the last.

@@ -27,6 +27,8 @@ pub enum ChangeFilter {
     Release(String),
     /// Revisions with this operation in a namespace, or directly in a folder.
     Each(Action),
+    /// The revisions that are recorded for the import with this number. See [`Write::import`].
+    Import(u64),
     /// The revisions of several changes. A folder includes its subfolders.
     Burst {
         /// Their operations.
@@ -143,6 +145,7 @@ impl ChangeFilter {
             None if text == "deleted" => Self::Deletions,
             None => Self::Each(action(text)?),
             Some(("helm", release)) => Self::Release(String::from_utf8(percent_decode(release)?).ok()?),
+            Some(("import", number)) => Self::Import(number.parse().ok()?),
             Some(("burst", words)) => {
                 Self::Burst { actions: words.split('.').map(action).collect::<Option<_>>()?, except: Vec::new() }
             }
@@ -179,6 +182,11 @@ impl ChangeId {
         is_valid.then_some(Self { scope: percent_encode(&percent_decode(scope)?), only, first, last })
     }
 
+    /// The ID of an import's writes from the revision `first` to the revision `last`.
+    pub fn for_import(number: u64, first: u64, last: u64) -> Self {
+        Self { scope: ALL_SCOPE.to_owned(), only: ChangeFilter::Import(number), first, last }
+    }
+
     /// The revisions that a burst's ID excludes. Empty for other IDs.
     pub fn exceptions(&self) -> &[u64] {
         if let ChangeFilter::Burst { except, .. } = &self.only { except } else { &[] }
@@ -202,6 +210,7 @@ impl fmt::Display for ChangeId {
             ChangeFilter::Shown => {}
             ChangeFilter::Deletions => f.write_str(":deleted")?,
             ChangeFilter::Release(release) => write!(f, ":helm.{}", percent_encode(release.as_bytes()))?,
+            ChangeFilter::Import(number) => write!(f, ":import.{number}")?,
             ChangeFilter::Each(action) => write!(f, ":{}", action_keyword(*action))?,
             ChangeFilter::Burst { actions, .. } => {
                 f.write_str(":burst")?;

@@ -224,6 +224,7 @@ fn is_same_command(row: &Row<'_>, write: &Write, replaced: u64) -> bool {
         && is_same_author
         && is_brief
         && start.undo == write.undo
+        && start.import == write.import
         // The overwritten content must predate the row, so that an undo of the row restores it.
         && replaced < row.id.first
         && !write.marks_namespace_for_deletion()

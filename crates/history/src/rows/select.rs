@@ -32,6 +32,7 @@ impl ChangeId {
         match &self.only {
             ChangeFilter::Shown => is_in_short_scope(),
             ChangeFilter::Deletions => write.action == Action::Delete && is_in_short_scope(),
+            ChangeFilter::Import(number) => write.import == Some(*number),
             ChangeFilter::Each(_) => namespace_or_parent_scope(write).is_some_and(|place| place == self.scope),
             ChangeFilter::Burst { .. } => {
                 self.folder().map_or_else(is_in_scope, |folder| write.key.starts_with(&folder))
@@ -51,6 +52,7 @@ impl ChangeId {
             ChangeFilter::Shown | ChangeFilter::Deletions | ChangeFilter::Release(_) => {
                 self.first == self.last || write.is_selected_by_short_id()
             }
+            ChangeFilter::Import(_) => true,
             ChangeFilter::Each(action) => write.is_shown() && write.action == *action,
             ChangeFilter::Burst { actions, .. } => write.is_shown() && actions.contains(&write.action),
         }

@@ -141,6 +141,8 @@ pub struct Write {
     pub object: Option<Box<ObjectWrite>>,
     /// Identifies the undo that made the write. The user of this crate sets it, because etcd does not record it.
     pub undo: Option<usize>,
+    /// The number of the import that made the write. It is set like `undo`.
+    pub import: Option<u64>,
     /// The API user who made the write through cetcd. It is set like `undo`.
     pub caller: Option<Arc<str>>,
     /// Whether the value is an object in an unknown encoding. A short-form ID treats it as a plain key.
@@ -197,6 +199,7 @@ impl Write {
             action,
             origin: Arc::clone(origin),
             undo: None,
+            import: None,
             caller: None,
             has_unknown_form: object.is_some()
                 && effect.traits.iter().all(|one| one.has_unknown_encoding() || !one.is_object()),

@@ -16,6 +16,8 @@ use crate::{Context, Credentials, KeyPair, Outcome, accounts::Session};
 
 /// The most bytes of parameters in the record of a successful request.
 const MAX_PARAMETER_BYTES: usize = 16 << 10;
+/// The same for a part of an import of keys, which names about 500 keys.
+const MAX_IMPORT_PARAMETER_BYTES: usize = 64 << 10;
 /// The size limit for the parameters of a refused request. Such a request needs no permission and may contain anything.
 const MAX_REFUSED_PARAMETER_BYTES: usize = 1 << 10;
 /// The most characters of an error message or of an actor's name.
@@ -223,7 +225,12 @@ impl Record {
     /// Sets the parameters, shortened to the limit for the record's outcome. Each text and list is shortened separately,
     /// so that padding one parameter does not hide the others.
     pub(super) fn set_parameters(&mut self, parameters: &Value) {
-        let limit = if self.has_effect() { MAX_PARAMETER_BYTES } else { MAX_REFUSED_PARAMETER_BYTES };
+        let is_import = parameters["ImportId"].is_u64();
+        let limit = match (self.has_effect(), is_import) {
+            (false, _) => MAX_REFUSED_PARAMETER_BYTES,
+            (true, false) => MAX_PARAMETER_BYTES,
+            (true, true) => MAX_IMPORT_PARAMETER_BYTES,
+        };
         let fits = |value: &Value| value.to_string().len() <= limit;
         self.truncated = !fits(parameters);
         self.parameters = Some(if self.truncated {
@@ -269,7 +276,7 @@ impl Record {
 
     /// Whether root's credentials were requested for a change that bypasses the API.
     fn is_direct_write(&self) -> bool {
-        let writes = [KeyCommand::Put, KeyCommand::Import, KeyCommand::Delete];
+        let writes = [KeyCommand::Put, KeyCommand::Import, KeyCommand::Prune, KeyCommand::Delete];
         let parameters = self.parameters.as_ref().filter(|_| self.action == DescribeEtcdCredentials::INFO.name);
         parameters.is_some_and(|given| {
             writes.iter().any(|command| given["Purpose"] == command.as_str()) && given["PurposePreview"] != true

@@ -10,6 +10,7 @@ pub(crate) mod etcd_users;
 pub(crate) mod history;
 pub(crate) mod index;
 pub(crate) mod key_access;
+mod key_imports;
 mod key_ranges;
 mod key_tree;
 pub(crate) mod keys;

@@ -62,7 +62,7 @@ const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcd
     DefragmentEtcdMembers DeleteEtcdInstance DeleteEtcdKey DeleteEtcdSilence DeleteEtcdSnapshot DeleteEtcdSnapshotPolicy \
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \
     ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention RestoreEtcdSnapshot RevokeEtcdLease \
-    ModifyEtcdKeyAccess ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
+    ModifyEtcdKeyAccess RecordEtcdKeyImport ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
 async fn every_other_change_in_the_registry_is_refused() {

@@ -46,7 +46,7 @@ const ACCEPTED_CHANGES: &str = "AbortEtcdMigration CreateEtcdSilence CreateEtcdS
     DisableEtcdInternet EnableEtcdInstanceDeletionProtection EnableEtcdInternet FinishEtcdMigration \
     IssueEtcdCertificate ModifyEtcdAttachment ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention \
     PauseEtcdInstance RestoreEtcdSnapshot ResumeEtcdInstance RevokeEtcdCertificate RevokeEtcdLease ScanEtcdBackups \
-    ModifyEtcdKeyAccess SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
+    ModifyEtcdKeyAccess RecordEtcdKeyImport SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
 async fn open_migration_refuses_every_other_change() {

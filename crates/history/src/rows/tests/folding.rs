@@ -171,6 +171,22 @@ fn the_writes_of_an_undo_are_one_line_without_other_writes() {
 }
 
 #[test]
+fn an_import_amid_other_writes_is_one_line_without_them() {
+    let mut log = Log::default();
+    log.put_each(&keys("/a/#", 800));
+    log.writes.iter_mut().step_by(2).for_each(|write| write.import = Some(7));
+
+    let lines = folded_rows(&log.writes, u64::MAX);
+    let of_import: Vec<_> = lines.iter().filter(|line| line.first_write().import.is_some()).collect();
+    assert_eq!(of_import.len(), 1);
+    assert_eq!(of_import[0].id.to_string(), "_all:import.7@2-800");
+    assert_eq!(of_import[0].scope(), "/a/");
+
+    let selected = ChangeId::parse("_all:import.7@2-800").unwrap().select(&log.writes);
+    assert!(selected.iter().map(|write| write.revision).eq((2..=800).step_by(2)));
+}
+
+#[test]
 fn a_burst_with_too_many_exceptions_gets_several_lines() {
     let mut log = Log { lacks_times: true, ..Log::default() };
     log.put_each(&keys("/a/#", 800));

@@ -58,6 +58,7 @@ fn effects_of(command: KeyCommand) -> Vec<&'static Effect> {
         KeyCommand::Get | KeyCommand::List | KeyCommand::Export | KeyCommand::Watch => vec![Effect::LISTS_KEYS],
         KeyCommand::Put => vec![Effect::SETS_KEYS],
         KeyCommand::Import => vec![Effect::LISTS_KEYS, Effect::SETS_KEYS],
+        KeyCommand::Prune => vec![Effect::LISTS_KEYS, Effect::SETS_KEYS, Effect::DELETES_KEYS],
         KeyCommand::Delete => vec![Effect::DELETES_KEYS],
     }
 }

@@ -153,7 +153,7 @@ impl CallerRecorder<'_> {
 }
 
 impl Service {
-    fn current_branch(&self, instance: &Instance) -> String {
+    pub(super) fn current_branch(&self, instance: &Instance) -> String {
         let status = self.view.status(&instance.id).unwrap_or_default();
         status.branch().unwrap_or_default().id
     }

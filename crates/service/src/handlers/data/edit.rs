@@ -1,6 +1,8 @@
 //! Manual edits of a key, a prefix or a lease. These change the cluster's own data, so they are sent straight to a
 //! member.
 
+use std::collections::HashSet;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
     Error,
@@ -25,13 +27,25 @@ use super::{
 };
 use crate::{Context, Handler, KeyAccess, Service, dry_run};
 
+/// The most `OtherKeys` of a request that is one transaction.
+const MAX_OTHER_KEYS: usize = 63;
+
 impl Handler<SetEtcdKey> for Service {
     async fn handle(&self, context: &Context, request: SetEtcdKeyRequest) -> Result<SetEtcdKeyResponse, Error> {
-        let edited = self.apply_edit(context, &request.instance_id, &edit_from_set_request(&request)?).await?;
+        let edit = edit_from_set_request(&request)?;
+        if let Some(number) = request.import_id {
+            let Edit::Swap(changes) = &edit else { return Err(Error::mutually_exclusive("ImportId", "Unconditional")) };
+            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, changes)).await?;
+            let revision = imported.revisions.last().copied();
+            return Ok(SetEtcdKeyResponse { revision, imported: Some(imported), ..Default::default() });
+        }
+
+        let edited = self.apply_edit(context, &request.instance_id, &edit).await?;
         Ok(SetEtcdKeyResponse {
             revision: Some(edited.revision),
             lease: edited.lease.map(|(id, _)| format!("{id:x}")),
             ttl_seconds: edited.lease.map(|(_, ttl)| ttl.unsigned_abs()),
+            imported: None,
         })
     }
 }
@@ -39,6 +53,18 @@ impl Handler<SetEtcdKey> for Service {
 impl Handler<DeleteEtcdKey> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdKeyRequest) -> Result<DeleteEtcdKeyResponse, Error> {
         let edit = edit_from_delete_request(&request)?;
+        if let Some(number) = request.import_id {
+            let changes = deletions_of_import(&request, edit)?;
+            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, &changes)).await?;
+            return Ok(DeleteEtcdKeyResponse {
+                revision: imported.revisions.last().copied(),
+                deleted_count: Some((changes.len() - imported.skipped_keys.len()) as u64),
+                imported: Some(imported),
+            });
+        }
+        if request.other_keys.as_ref().is_some_and(|others| !others.is_empty()) {
+            return Err(invalid_parameter("OtherKeys", text!("needs `ImportId`", "须与 `ImportId` 同时使用")));
+        }
         if request.all_keys == Some(true)
             && !self.visible_instance(context, &request.instance_id)?.spec.hosting.is_hosted()
         {
@@ -49,7 +75,7 @@ impl Handler<DeleteEtcdKey> for Service {
         }
 
         let edited = self.apply_edit(context, &request.instance_id, &edit).await?;
-        Ok(DeleteEtcdKeyResponse { revision: Some(edited.revision), deleted_count: Some(edited.deleted) })
+        Ok(DeleteEtcdKeyResponse { revision: Some(edited.revision), deleted_count: Some(edited.deleted), imported: None })
     }
 }
 
@@ -99,16 +125,53 @@ fn edit_from_set_request(request: &SetEtcdKeyRequest) -> Result<Edit, Error> {
         return Err(invalid_parameter("TtlSeconds", text!("needs `Unconditional`", "须与 `Unconditional` 同时使用")));
     }
 
+    if others.len() > MAX_OTHER_KEYS && request.import_id.is_none() {
+        return Err(invalid_parameter(
+            "OtherKeys",
+            text!("takes at most {MAX_OTHER_KEYS} keys without `ImportId`", "未指定 `ImportId` 时最多 {MAX_OTHER_KEYS} 个键"),
+        ));
+    }
+
     let mut swaps = vec![CompareAndSwap { key, value: Some(value), mod_revision }];
     for (number, other) in others.iter().enumerate() {
         let key = decode_key_parameter(&format!("OtherKeys.{number}.Key"), &other.key)?;
         let value = decode_base64_content(&format!("OtherKeys.{number}.Content"), &other.content)?;
-        if swaps.iter().any(|swap| swap.key == key) {
-            return Err(invalid_parameter("OtherKeys", text!("must not repeat a key", "不能包含重复的键")));
-        }
         swaps.push(CompareAndSwap { key, value: Some(value), mod_revision: other.mod_revision });
     }
+    require_distinct_keys(&swaps)?;
     Ok(Edit::Swap(swaps))
+}
+
+fn require_distinct_keys(swaps: &[CompareAndSwap]) -> Result<(), Error> {
+    let keys: HashSet<&[u8]> = swaps.iter().map(|swap| swap.key.as_slice()).collect();
+    if keys.len() < swaps.len() {
+        return Err(invalid_parameter("OtherKeys", text!("must not repeat a key", "不能包含重复的键")));
+    }
+    Ok(())
+}
+
+/// `first` is the edit of the request's own key.
+fn deletions_of_import(request: &DeleteEtcdKeyRequest, first: Edit) -> Result<Vec<CompareAndSwap>, Error> {
+    // Deleting a missing key returns the revision of somebody else's write, which must not become part of the import.
+    let mut swaps = match first {
+        Edit::Swap(swaps) if request.mod_revision > Some(0) => swaps,
+        _ => {
+            return Err(invalid_parameter(
+                "ImportId",
+                text!(
+                    "needs a `ModRevision` above 0, and cannot be combined with `AsPrefix`",
+                    "须与大于 0 的 `ModRevision` 同时使用，且不能与 `AsPrefix` 同时使用"
+                ),
+            ));
+        }
+    };
+
+    for (number, other) in request.other_keys.iter().flatten().enumerate() {
+        let key = decode_key_parameter(&format!("OtherKeys.{number}.Key"), &other.key)?;
+        swaps.push(CompareAndSwap { key, value: None, mod_revision: other.mod_revision });
+    }
+    require_distinct_keys(&swaps)?;
+    Ok(swaps)
 }
 
 fn edit_from_delete_request(request: &DeleteEtcdKeyRequest) -> Result<Edit, Error> {
@@ -222,7 +285,7 @@ impl Service {
     }
 }
 
-fn edit_failed_error(instance: &Instance, cause: &cetcd_cluster::Error) -> Error {
+pub(super) fn edit_failed_error(instance: &Instance, cause: &cetcd_cluster::Error) -> Error {
     let error = unconfirmed_write_error(&instance.id, cause);
     if !matches!(cause, cetcd_cluster::Error::NotServing { .. }) {
         return error;

@@ -2,6 +2,7 @@
 
 mod difference;
 mod filter;
+mod imports;
 pub(super) mod leases;
 pub(super) mod named;
 mod read;
@@ -23,7 +24,7 @@ use cetcd_history::{
     rows::{Action, ExpandedLine, Row, Write, deletion_causes, folded_rows},
 };
 use cetcd_kube_storage::{layout::Roots, name::Name};
-use cetcd_store::undos::Undos;
+use cetcd_store::{key_imports::KeyImports, undos::Undos};
 
 use self::{
     filter::Filter,
@@ -36,6 +37,7 @@ use super::{
     etcd_users::invalid_parameter,
     history::{bad_cursor, parse_period, read_from_cluster_warning},
     index::{INDEX_WAIT_TIMEOUT, IndexScope, IndexState, IndexingState},
+    key_imports,
     undo::source::Histories,
 };
 use crate::{Context, Handler, Service, handlers::lookup::page_range};
@@ -77,6 +79,7 @@ impl Handler<DescribeEtcdChanges> for Service {
         let through =
             self.member_targets(&instance).await.or_else(|error| indexed.as_ref().map(|_| Vec::new()).ok_or(error))?;
         let (cluster, histories, roots) = Box::pin(self.load_history_sources(context, &instance, &through)).await;
+        let imports = self.recorded_imports(id).await;
         let mut page = PageBuilder {
             limit: page_range(None, request.limit, 50, 1000).end,
             min_deletions: request.min_deletions,
@@ -87,6 +90,7 @@ impl Handler<DescribeEtcdChanges> for Service {
             histories: &histories,
             leases: LeaseChecker::new(cluster),
             undos: self.recorded_undos(id).await,
+            imports: &imports,
             callers: self.recorded_callers(&instance).await,
             shows_callers: callers::may_see_callers(context, id),
             opened: None,
@@ -102,6 +106,7 @@ impl Handler<DescribeEtcdChanges> for Service {
                 histories: &histories,
                 source: &histories.source_for_changes(timeline, std::slice::from_ref(&open))?,
                 roots: &roots,
+                imports: &imports,
                 since: poll.known.since,
             };
             match Box::pin(lookup.read_range(&open, MAX_WRITE_BYTES)).await? {
@@ -189,6 +194,7 @@ struct PageBuilder<'a> {
     histories: &'a Histories,
     leases: LeaseChecker<'a>,
     undos: Undos,
+    imports: &'a KeyImports,
     /// Callers split the rows even for viewers who may not see them, so that everybody gets the same IDs.
     callers: Callers,
     shows_callers: bool,
@@ -250,10 +256,11 @@ impl PageBuilder<'_> {
         found
     }
 
-    /// Adds the facts that etcd's revisions lack: the callers, the undos, and the leases that outlived their keys.
+    /// Adds the facts that etcd's revisions lack: callers, undos, imports, and the leases that outlived their keys.
     async fn annotate(&mut self, writes: &mut [Write], timeline: &str) {
         self.callers.annotate(writes, timeline);
         if !self.histories.others.iter().any(|other| other == timeline) {
+            key_imports::annotate(self.imports, &self.histories.branch, writes);
             for write in &mut *writes {
                 write.undo = self.undos.find(&self.histories.branch, write.revision);
             }
@@ -324,7 +331,9 @@ impl PageBuilder<'_> {
             if !self.shows_callers {
                 change.callers = Some(Vec::new());
             }
-            self.response.changes.push(EtcdChange { id, ..change });
+            let change = EtcdChange { id, ..change };
+            let listed_from = after.map(|after| after.revision);
+            self.response.changes.extend(self.with_whole_import(&row, change, listed_from));
         }
         self.response.coverage.warnings.extend(read.is_cut.then(|| {
             self.language.select(text!(

@@ -100,6 +100,7 @@ impl Service {
             histories: &histories,
             source: &source,
             roots: &roots,
+            imports: &self.recorded_imports(&instance.id).await,
             since,
         };
         let mut response = DescribeEtcdHistoryResponse::default();

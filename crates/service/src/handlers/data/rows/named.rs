@@ -12,6 +12,7 @@ use cetcd_history::{
     rows::{ChangeFilter, ChangeId, Write, folded_rows},
 };
 use cetcd_kube_storage::layout::Roots;
+use cetcd_store::key_imports::KeyImports;
 use cetcd_undo::Source;
 
 use super::super::{
@@ -19,6 +20,7 @@ use super::super::{
     etcd_users::invalid_parameter,
     history::history_unreadable_error,
     index::{INDEX_WAIT_TIMEOUT, IndexScope, IndexingState, KeyHistory, ReadProgress},
+    key_imports,
     undo::source::Histories,
 };
 use super::leases::LeaseChecker;
@@ -79,6 +81,7 @@ pub(in super::super) struct ChangeLookup<'a> {
     pub histories: &'a Histories,
     pub source: &'a Source,
     pub roots: &'a Roots,
+    pub imports: &'a KeyImports,
     /// When the first request arrived.
     pub since: Instant,
 }
@@ -93,6 +96,11 @@ impl<'a> ChangeLookup<'a> {
     ) -> Result<Result<RangeWrites<'a>, ReadProgress>, Error> {
         if *self.source == Source::Cluster && self.cluster.is_some_and(|cluster| cluster.current < id.last) {
             return Err(self.unknown_change_error(id));
+        }
+        if let ChangeFilter::Import(number) = id.only
+            && self.imports.get(&self.histories.branch, number).is_none()
+        {
+            return Err(self.unknown_import_error(id));
         }
         let (mut range, mut next) = (RangeWrites::default(), id.first);
         while next <= id.last {
@@ -172,9 +180,17 @@ impl<'a> ChangeLookup<'a> {
             max_bytes,
             ..WriteQuery::new(&stretch.timeline, revisions, self.roots)
         };
-        let ChangeSource::Live(window) = stretch.log else { return stretch.log.writes(query, &|_| false).await };
-        let ranges = window.namespace_ranges(&query.keys).await?;
-        ChangeSource::Live(RevisionWindow { ranges: &ranges, ..window }).writes(query, &|_| false).await
+        let mut read = if let ChangeSource::Live(window) = stretch.log {
+            let ranges = window.namespace_ranges(&query.keys).await?;
+            ChangeSource::Live(RevisionWindow { ranges: &ranges, ..window }).writes(query, &|_| false).await?
+        } else {
+            stretch.log.writes(query, &|_| false).await?
+        };
+
+        if !self.histories.others.contains(&stretch.timeline) {
+            key_imports::annotate(self.imports, &self.histories.branch, &mut read.writes);
+        }
+        Ok(read)
     }
 
     /// Finds a gapless range that contains `revision`, preferably in the index. A timeline that is not known to be the
@@ -231,6 +247,17 @@ impl<'a> ChangeLookup<'a> {
             ResourceNotFound,
             "There is no change {id}. `cetcd history {instance}` lists the changes. For one from before a restore, add its --timeline.",
             "没有变更 {id}。`cetcd history {instance}` 可列出变更。如果是恢复之前的变更，请用 --timeline 指定其时间线。"
+        )
+    }
+
+    fn unknown_import_error(&self, id: &ChangeId) -> Error {
+        let (instance, before) = (self.instance, id.first - 1);
+        refusal!(
+            ResourceNotFound,
+            "cetcd has no record of the import {id}. It is too old, it was made before a restore, or the store is down. \
+             `cetcd undo {instance} --prefix PREFIX --to {before}` returns a prefix to its state before the import.",
+            "cetcd 没有导入 {id} 的记录：它过于久远、发生在某次恢复之前，或存储暂时不可用。\
+             `cetcd undo {instance} --prefix PREFIX --to {before}` 可让某个前缀回到导入之前的状态。"
         )
     }
 

@@ -121,6 +121,7 @@ impl TargetResolver<'_> {
             histories: &self.histories,
             source: &request.source,
             roots: &self.service.all_kubernetes_roots(self.instance).await,
+            imports: &self.service.recorded_imports(&self.instance.id).await,
             since: known.since,
         };
         Box::pin(of_changes::resolve_change_ids(&lookup, ids, request.revision)).await
