@@ -39,7 +39,8 @@ fn remove_grouped_rows<'r, 'a>(rest: &mut RowGroup<'r, 'a>, groups: Vec<RowGroup
 pub fn folded_rows(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     let rows = group_into_rows(writes, before);
     let (of_imports, rest): (RowGroup<'_, '_>, RowGroup<'_, '_>) = rows.iter().partition(|row| is_of_import(row));
-    let (of_undos, mut rest): (RowGroup<'_, '_>, _) = rest.into_iter().partition(|row| row.first_write().undo.is_some());
+    let (of_undos, mut rest): (RowGroup<'_, '_>, _) =
+        rest.into_iter().partition(|row| row.first_write().undo.is_some());
     let mut commands = grouped_by(of_undos, |row| row.first_write().undo);
 
     let found = find_teardowns(&rest);

@@ -75,7 +75,11 @@ impl Handler<DeleteEtcdKey> for Service {
         }
 
         let edited = self.apply_edit(context, &request.instance_id, &edit).await?;
-        Ok(DeleteEtcdKeyResponse { revision: Some(edited.revision), deleted_count: Some(edited.deleted), imported: None })
+        Ok(DeleteEtcdKeyResponse {
+            revision: Some(edited.revision),
+            deleted_count: Some(edited.deleted),
+            imported: None,
+        })
     }
 }
 
@@ -128,7 +132,10 @@ fn edit_from_set_request(request: &SetEtcdKeyRequest) -> Result<Edit, Error> {
     if others.len() > MAX_OTHER_KEYS && request.import_id.is_none() {
         return Err(invalid_parameter(
             "OtherKeys",
-            text!("takes at most {MAX_OTHER_KEYS} keys without `ImportId`", "未指定 `ImportId` 时最多 {MAX_OTHER_KEYS} 个键"),
+            text!(
+                "takes at most {MAX_OTHER_KEYS} keys without `ImportId`",
+                "未指定 `ImportId` 时最多 {MAX_OTHER_KEYS} 个键"
+            ),
         ));
     }
 

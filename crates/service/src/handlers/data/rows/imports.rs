@@ -1,7 +1,10 @@
 //! Lists an import of keys as one line, also if a page has read only a part of it.
 
 use cetcd_api::{Text, structures::EtcdChange, text};
-use cetcd_history::rows::{Action, ChangeFilter, Row};
+use cetcd_history::{
+    Period,
+    rows::{Action, ChangeFilter, Row},
+};
 use cetcd_store::key_imports::KeyImport;
 
 use super::{
@@ -25,7 +28,7 @@ impl PageBuilder<'_> {
         let id = whole.to_string();
 
         // With a filter, an earlier page may have left out the import's later writes.
-        let is_filtered = self.filter.is_some() || self.min_deletions.is_some();
+        let is_filtered = self.filter.is_some() || self.min_deletions.is_some() || self.period != Period::default();
         let is_on_earlier_page = !is_filtered && listed_from.is_some_and(|revision| revision <= whole.last);
         if is_on_earlier_page || self.response.changes.iter().any(|listed| listed.id == id) {
             return None;
