@@ -36,7 +36,7 @@ impl Exit {
         (Self::Refused, "The server refused the request"),
         (Self::NotFound, "The named resource does not exist"),
         (Self::Unreachable, "The server is unreachable, or its response did not arrive"),
-        (Self::Differs, "`diff` found differences, `apply` left some, or a `doctor` check failed"),
+        (Self::Differs, "`diff` or `--exit-code` found differences, `apply` left some, or a `doctor` check failed"),
     ];
 
     /// The code of an error.

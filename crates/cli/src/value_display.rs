@@ -15,6 +15,9 @@ use crate::{
 
 /// The most pairs of lines to compare. Beyond it, both objects are printed whole.
 const MAX_DIFF_LINE_PAIRS: usize = 4_000_000;
+/// The most changed lines that are shown of one value, and the most characters of each.
+const MAX_CHANGED_LINES: usize = 40;
+const MAX_LINE_CHARS: usize = 400;
 /// The field that marks a value whose content is left out of JSON and YAML.
 pub const HIDDEN_FIELD: &str = "Hidden";
 /// Follows JSON or YAML that has such a value.
@@ -67,6 +70,30 @@ impl ValueDisplay {
             )
     }
 
+    /// The lines that differ between two stored values, each with its sign. `None` stands for a missing key.
+    pub fn changed_lines(&self, old: Option<&[u8]>, new: Option<&[u8]>) -> Vec<String> {
+        let is_hidden = |value: &[u8]| self.hides(value) || (!self.show_secrets && is_secret_manifest(value));
+        if old.into_iter().chain(new).any(is_hidden) {
+            return vec!["  (a Secret; --show-secrets shows it)".to_owned()];
+        }
+
+        let [before, after] = [old, new].map(|value| value.map_or_else(Vec::new, stored_lines));
+        let start = before.iter().zip(&after).take_while(|(a, b)| a == b).count();
+        let (before, after) = (&before[start..], &after[start..]);
+        let end = before.iter().rev().zip(after.iter().rev()).take_while(|(a, b)| a == b).count();
+        let mut changed = diff_lines(&before[..before.len() - end], &after[..after.len() - end], true);
+        changed.retain(|(sign, _)| *sign != ' ');
+
+        let shown = changed.iter().take(MAX_CHANGED_LINES);
+        let mut lines: Vec<String> = shown.map(|(sign, line)| format!("{sign} {}", readable_line(line))).collect();
+        match changed.len() - lines.len() {
+            0 if lines.is_empty() => lines.push("  (the values differ only in parts that are not shown)".to_owned()),
+            0 => {}
+            more => lines.push(format!("  ({more} more lines differ)")),
+        }
+        lines
+    }
+
     /// Prints a value for `kv get --decode`.
     pub fn print_decoded(&self, ui: &Ui, value: &[u8]) -> Result<()> {
         match Readable::from_value(value, false) {
@@ -114,6 +141,31 @@ impl ValueDisplay {
             (_, None, _) => vec![format!("({size}, no longer in the index)")],
         }
     }
+}
+
+/// Whether a value is the YAML of a Secret, as people keep it in files.
+fn is_secret_manifest(value: &[u8]) -> bool {
+    let is_secret = |kind: &str| kind.trim().trim_start_matches(['"', '\'']).starts_with("Secret");
+    String::from_utf8_lossy(value).lines().filter_map(|line| line.split_once("kind:")).any(|(_, kind)| is_secret(kind))
+}
+
+/// The lines of a text, or a description of a value that is binary or has too many lines to compare.
+fn stored_lines(value: &[u8]) -> Vec<String> {
+    const MAX_LINES: usize = 100_000;
+    let size = format_bytes(value.len() as u64);
+    match str::from_utf8(value) {
+        Ok(text) if text.contains('\0') => vec![format!("({size} of binary data)")],
+        Ok(text) if text.split('\n').nth(MAX_LINES).is_none() => text.split('\n').map(str::to_owned).collect(),
+        Ok(_) => vec![format!("({size} in too many lines to compare)")],
+        Err(_) => vec![format!("({size} of binary data)")],
+    }
+}
+
+/// Cuts a long line, and shows invisible characters such as a carriage return.
+fn readable_line(line: &str) -> String {
+    let (start, rest) = line.split_at(line.char_indices().nth(MAX_LINE_CHARS).map_or(line.len(), |(end, _)| end));
+    let text = escaped_value(start.as_bytes(), &[]).unwrap_or_else(|| start.to_owned());
+    if rest.is_empty() { text } else { format!("{text}… ({} more)", format_bytes(rest.len() as u64)) }
 }
 
 fn encrypted_note(with: &str) -> String {

@@ -3,11 +3,13 @@
 mod attached;
 pub mod connection;
 mod direct;
+mod directory;
 mod file;
 mod folder;
 mod import;
 mod json;
 mod route;
+mod sample;
 mod source;
 mod spool;
 mod write;
@@ -91,11 +93,17 @@ pub enum Kv {
         ("List every key", "kv ls shop --recursive"),
     ]))]
     Ls(folder::List),
-    /// Print the keys with a prefix and their values as JSON, for `kv import`
-    #[command(add = Examples(&[("Save a folder to a file", "kv export shop /config/ > config.json")]))]
+    /// Print the keys with a prefix and their values as JSON, or write them into a directory, for `kv import`
+    #[command(add = Examples(&[
+        ("Save a folder to a file", "kv export shop /config/ > config.json"),
+        ("Save each of its keys to a file", "kv export shop /config/ --dir config"),
+    ]))]
     Export(folder::Export),
-    /// Write the keys of a file from `kv export` or `etcdctl get -w json`, after a preview. Deletes nothing
-    #[command(add = Examples(&[("Write the keys of that file to another instance", "kv import staging config.json")]))]
+    /// Write the keys of a file or a directory, after a preview. Deletes nothing without --prune
+    #[command(add = Examples(&[
+        ("Write the keys of that file to another instance", "kv import staging config.json"),
+        ("Make a folder equal to a directory", "kv import shop config --prefix /config/ --prune"),
+    ]))]
     Import(import::Import),
     /// Delete a key, or all keys with a prefix
     #[command(visible_alias = "delete")]
@@ -429,10 +437,7 @@ fn format_key_count<N: std::fmt::Display + PartialEq + From<u8> + Copy>(count: N
 
 /// Whether etcd refused a request for its size or its number of operations, or the response exceeded our limit.
 fn is_too_large(error: &anyhow::Error) -> bool {
-    let message = error.to_string();
-    ["request is too large", "larger than max", "too many operations", "message length too large"]
-        .iter()
-        .any(|text| message.contains(text))
+    cetcd_cluster::import::is_too_large(&error.to_string())
 }
 
 /// `name` is the instance, quoted for a shell.

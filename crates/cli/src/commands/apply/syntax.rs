@@ -238,7 +238,7 @@ fn build_mapping(children: &[Node]) -> Result<Content, ManifestError> {
 /// The error for a key that occurs twice in a mapping, on the lines `first` and `second`.
 pub fn duplicate_key_error(key: &str, first: usize, second: usize) -> ManifestError {
     let key = excerpt(key);
-    let advice = "Remove one, or separate the documents of two instances with a `---` line";
+    let advice = "Remove one, or separate two documents with a `---` line";
     ManifestError::at_line(second, format!("`{key}` appears twice (first on line {first}). {advice}"))
 }
 

@@ -29,7 +29,7 @@ pub struct Purpose<'a> {
     /// The instance as the user named it.
     pub id: &'a str,
     pub address: Option<Choice>,
-    /// The key or the prefix. Empty for all keys, and for an import.
+    /// The key or the prefix. Empty for all keys, and for an import without a prefix.
     pub key: &'a [u8],
     pub is_preview: bool,
 }

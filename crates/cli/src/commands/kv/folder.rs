@@ -1,6 +1,6 @@
 //! `cetcd kv ls` and `cetcd kv export`: the keys under a prefix. A hosted instance's keys are read at one revision.
 
-use std::{ffi::OsString, os::unix::ffi::OsStrExt};
+use std::{ffi::OsString, os::unix::ffi::OsStrExt, path::PathBuf};
 
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -69,6 +69,9 @@ pub struct List {
 pub struct Export {
     #[command(flatten)]
     folder: Folder,
+    /// Write a private file for each key into this new or empty directory. Keys with a lease are left out
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: Option<PathBuf>,
 }
 
 /// A key or a folder for programs.
@@ -171,13 +174,16 @@ pub fn export(client: &Client, export: &Export) -> Result<()> {
     }
     let prefix = export.folder.prefix()?;
     let mut source = HostedReader::open(client, export.folder.purpose(KeyCommand::Export, &prefix), export.folder.rev)?;
+    if let Some(root) = &export.dir {
+        return super::directory::export(client, &mut source, &prefix, root);
+    }
     let (mut from, end) = prefix_range(&prefix);
     let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, FIRST_PAGE_KEYS);
     let (mut bytes, mut largest) = (EXPORT_END.len() as u64, (0, Vec::new()));
     loop {
         let page = source.read_page((&from, &end), page_keys, true)?;
         for pair in &page.pairs {
-            let entry = output::one_line(&pair_to_json(pair, true).to_string());
+            let entry = exported_entry(pair, &prefix);
             let line = format!("{}\n{entry}", if count == 0 { "[" } else { "," });
             ui.write_bytes(line.as_bytes())?;
             bytes += line.len() as u64;
@@ -221,4 +227,14 @@ pub fn export(client: &Client, export: &Export) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Each entry names the prefix, so that `kv import --prefix` can replace it, also after a filter such as jq.
+fn exported_entry(pair: &super::Pair, prefix: &[u8]) -> String {
+    let mut entry = pair_to_json(pair, true);
+    match str::from_utf8(prefix) {
+        Ok(text) => entry["Prefix"] = text.into(),
+        Err(_) => entry["PrefixBase64"] = STANDARD.encode(prefix).into(),
+    }
+    super::json::to_ascii(&entry)
 }

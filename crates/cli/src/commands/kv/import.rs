@@ -1,152 +1,91 @@
-//! `cetcd kv import`: compares a file with the cluster, shows the difference, and writes it.
+//! `cetcd kv import`: compares a file or a directory with the cluster, shows the difference, and writes it.
 
-use std::{fs::File, io, path::PathBuf};
+mod compare;
+mod preview;
+mod rollback;
+mod send;
+
+use std::{ffi::OsString, fs::File, io, os::unix::ffi::OsStrExt, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
-    Code,
     actions::{
-        DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, DescribeEtcdMembersRequest,
-        SetEtcdKeyRequest,
+        DeleteEtcdKeyRequest, DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse,
+        DescribeEtcdMembersRequest, SetEtcdKeyRequest,
     },
-    structures::{Etcd, EtcdKeyWrite},
+    structures::Etcd,
     values::KeyCommand,
 };
 use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
-use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::Serialize;
 
+use self::{
+    preview::{Change, KeyVerdict, Preview},
+    send::{Outcome, Sender},
+};
 use super::{
-    MAX_RESPONSE_BYTES,
-    connection::simplify_error,
-    direct::{DirectReason, DirectSession, Purpose},
+    direct::Purpose,
+    directory,
     file::{self, Contents},
-    format_key_count, is_too_large,
-    route::{self, Route},
-    source::{HostedReader, MAX_RANGES, Pair},
-    spool::{Spool, SpooledKey},
+    format_key_count,
+    route::Route,
+    source::HostedReader,
     with_limit_hint,
 };
 use crate::{
-    address::Choice,
-    client::{Client, is_refusal},
+    address::{Choice, command_prefix},
+    client::Client,
     confirm,
     declaration::{InstanceName, Rare},
-    key_text::{escape_key, escape_key_as_word},
-    output::{Format, Ui, format_bytes, inform, say},
-    progress::Progress,
+    exit::{self, Exit, UsageError},
+    key_text::{Escaped, escape_key},
+    output::{Format, Ui, format_bytes, inform},
+    value_display::ValueDisplay,
 };
 
-/// Keys in one transaction. If etcd refuses that many, the transaction is split.
-const BATCH_KEYS: usize = MAX_RANGES;
-/// The largest response for several keys. Their values in the cluster may be much larger than those in the file.
-const BATCH_RESPONSE_BYTES: usize = 16 << 20;
-/// A larger import bypasses the API. Its rate limit would slow the import, and the keys would fill the audit log.
-const MAX_AUDITED_KEYS: usize = 10_000;
 /// Room in a request for its header and the user's name.
 const OVERHEAD_BYTES: usize = 128;
 
 /// Imports keys.
 #[derive(Debug, Clone, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub struct Import {
     /// Name or ID of the instance
     #[arg(add = InstanceName)]
     id: String,
-    /// The file, or - for standard input
+    /// A directory with a file for each key, the output of `kv export` or `etcdctl get -w json`, a JSON or YAML map of
+    /// keys to strings, or - for standard input
     file: PathBuf,
+    /// Put the keys below this prefix, in place of the exported one. A directory needs it
+    #[arg(long)]
+    prefix: Option<OsString>,
+    /// Delete the keys below --prefix that the source lacks, except those with a lease
+    #[arg(long, requires = "prefix")]
+    prune: bool,
+    /// With --dry-run, exit with code 6 if there is a difference. This needs only the permission to read
+    #[arg(long)]
+    exit_code: bool,
     /// Also write the keys that had a lease in the file. They get no lease, and never expire
     #[arg(long, add = Rare)]
     drop_leases: bool,
     /// Accept output of etcdctl in which every value is empty
     #[arg(long)]
     allow_empty: bool,
-    /// Number of keys to list in the preview. It does not limit the import
+    /// Number of keys to list in the preview, and of surplus keys. It does not limit the import
     #[arg(long, value_name = "N", default_value_t = 100)]
     show: usize,
+    #[command(flatten)]
+    display: ValueDisplay,
+    #[command(flatten)]
+    escaped: Escaped,
     /// Address of the instance to connect to [default: the one that this machine can reach]
     #[arg(long, value_enum, add = Rare)]
     address: Option<Choice>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Create,
-    Update,
-    Unchanged,
-    /// Without its lease, a lock or a registration would never expire.
-    HadLease,
-    /// A client may hold the key as a lock.
-    HasLease,
-    /// A client wrote the key after the preview.
-    Changed,
-}
-
-impl Verdict {
-    fn decide(stored: &SpooledKey, current: Option<&Pair>, drops_leases: bool) -> Self {
-        match current {
-            Some(current) if current.value == stored.value => Self::Unchanged,
-            Some(current) if current.lease.is_some() => Self::HasLease,
-            _ if stored.had_lease && !drops_leases => Self::HadLease,
-            Some(_) => Self::Update,
-            None => Self::Create,
-        }
-    }
-
-    fn is_write(self) -> bool {
-        matches!(self, Self::Create | Self::Update)
-    }
-
-    /// The name of the operation. For a skipped key, also the reason as a code and as text.
-    fn operation_and_skip_reason(self) -> (&'static str, Option<(&'static str, &'static str)>) {
-        match self {
-            Self::Create => ("create", None),
-            Self::Update => ("update", None),
-            Self::Unchanged => ("keep", None),
-            Self::HadLease => ("skip", Some(("had-lease", "it had a lease; --drop-leases writes it without one"))),
-            Self::HasLease => ("skip", Some(("has-lease", "a client holds it with a lease"))),
-            Self::Changed => ("skip", Some(("changed", "it changed after the preview"))),
-        }
-    }
-}
-
-/// The outcome of comparing the file with the cluster.
-#[derive(Default)]
-struct Preview {
-    create: usize,
-    update: usize,
-    unchanged: usize,
-    skip: usize,
-    shown: Vec<KeyVerdict>,
-    /// The size of all writes.
-    bytes: u64,
-    /// The size and the key of the largest write.
-    largest: (u64, Vec<u8>),
-    /// The sizes of the longest key and of the longest value to write.
-    longest: (usize, usize),
-}
-
-impl Preview {
-    fn add(&mut self, SpooledKey { key, value, .. }: &SpooledKey, verdict: Verdict, show: usize) {
-        match verdict {
-            Verdict::Create => self.create += 1,
-            Verdict::Update => self.update += 1,
-            Verdict::Unchanged => self.unchanged += 1,
-            Verdict::HadLease | Verdict::HasLease | Verdict::Changed => self.skip += 1,
-        }
-        if verdict != Verdict::Unchanged && self.shown.len() < show {
-            self.shown.push(KeyVerdict { key: key.clone(), verdict });
-        }
-        let bytes = if verdict.is_write() { request_bytes(key, value) } else { 0 };
-        self.bytes += bytes;
-        if verdict.is_write() {
-            self.longest = (self.longest.0.max(key.len()), self.longest.1.max(value.len()));
-        }
-        if bytes > self.largest.0 {
-            self.largest = (bytes, key.clone());
-        }
-    }
+    /// Set for a dry run.
+    #[arg(skip)]
+    shows_values: bool,
 }
 
 /// The size of the request that imports a key. The key is in it twice: in the comparison and in the write.
@@ -154,104 +93,148 @@ pub fn request_bytes(key: &[u8], value: &[u8]) -> u64 {
     (2 * key.len() + value.len() + OVERHEAD_BYTES) as u64
 }
 
-/// A key in the output.
-struct KeyVerdict {
-    key: Vec<u8>,
-    verdict: Verdict,
-}
-
-impl KeyVerdict {
-    fn print(&self, ui: &Ui) -> Result<()> {
-        let (operation, reason) = self.verdict.operation_and_skip_reason();
-        let reason = reason.map(|(_, words)| format!("  ({words})")).unwrap_or_default();
-        say!(ui, "{operation:6}  {}{reason}", escape_key_as_word(&self.key))
-    }
-
-    fn to_change(&self) -> Change {
-        let (operation, reason) = self.verdict.operation_and_skip_reason();
-        Change { key: escape_key(&self.key), operation, skip_reason: reason.map(|(code, _)| code) }
-    }
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Change {
-    key: String,
-    operation: &'static str,
-    skip_reason: Option<&'static str>,
-}
-
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Report {
     create_count: usize,
     update_count: usize,
+    delete_count: usize,
     unchanged_count: usize,
     skip_count: usize,
+    /// The keys below the prefix that the source lacks, and that are not deleted.
+    kept_count: usize,
     done_count: usize,
     /// The first keys of the preview.
     changes: Vec<Change>,
     /// The keys that changed after the preview.
     skipped: Vec<Change>,
+    undo_commands: Vec<String>,
 }
 
 /// Previews the import, asks a person, and writes the keys.
 pub fn run(client: &Client, import: &Import) -> Result<()> {
     let ui = client.ui();
-    let contents = read(ui, import)?;
+    let import = &Import { shows_values: client.is_dry_run(), ..import.clone() };
+    let prefix = import.checked_prefix(client)?;
+    let prefix = prefix.as_deref();
+    let mut spool = read(ui, import, prefix)?.keys;
+
+    let key = prefix.unwrap_or_default();
     let purpose =
-        Purpose { command: KeyCommand::Import, id: &import.id, address: import.address, key: &[], is_preview: true };
+        Purpose { command: KeyCommand::Import, id: &import.id, address: import.address, key, is_preview: true };
     let mut source = HostedReader::open(client, purpose, None)?;
-    if contents.keys.count() > MAX_AUDITED_KEYS {
-        source.switch_to_direct(too_many_keys())?;
+    let mut preview = source.compare(ui, &spool, import)?;
+    if key.ends_with(b"/") && (import.prune || client.is_dry_run()) {
+        source.add_surplus(&mut preview, &spool, key, import)?;
     }
 
-    let preview = source.compare(ui, &contents.keys, import)?;
-    let Preview { create, update, unchanged, skip, ref shown, .. } = preview;
-    let writes = create + update;
     if ui.format == Format::Table {
-        shown.iter().try_for_each(|step| step.print(ui))?;
+        preview.shown.iter().try_for_each(|step| step.print(ui))?;
     }
-    if shown.len() < writes + skip {
-        inform!(ui, "Showing {} of {} keys. Use --show for more.", shown.len(), writes + skip);
+    preview.print_totals(ui, import.prune);
+    if import.exit_code {
+        report(ui, import, &preview, Outcome::default())?;
+        return exit::with_code(if preview.has_difference() { Exit::Differs } else { Exit::Done });
     }
-    inform!(ui, "{create} to create, {update} to update, {unchanged} unchanged, {skip} skipped.");
+
     source.require_room(client, &preview, &quote(&import.id))?;
-    let route = choose_route(client, import, &preview)?;
-    let session = route.connect(client, Purpose { is_preview: client.is_dry_run(), ..purpose })?;
-    let sender = Writer { client, id: &import.id, session };
-    let (mut done, mut changed) = (0, Vec::new());
+    let command = if import.prune { KeyCommand::Prune } else { KeyCommand::Import };
+    let route = choose_route(client, import, &preview, key)?;
+    let session = route.connect(client, Purpose { command, is_preview: client.is_dry_run(), ..purpose })?;
+
+    let mut outcome = Outcome::default();
     if client.is_dry_run() {
         inform!(ui, "Dry run: nothing was written.");
-    } else if writes > 0 {
-        if confirm::is_interactive(client) {
-            confirm::explain_loss(
-                client,
-                &format!("This writes {} to {}.", format_key_count(writes), confirm::instance_label(&source.instance)),
-            );
-            ensure!(confirm::ask_yes_no(ui, "Make these changes? [y/N]"), "nothing was changed");
-        }
-        if writes > BATCH_KEYS {
-            inform!(ui, "If this is interrupted, only some keys are written. Run it again for the rest.");
-        }
-        sender.write_all(&contents.keys, writes, &mut done, &mut changed).with_context(|| {
-            format!("the import stopped after at least {done} of {writes} keys (run it again for the rest)")
-        })?;
-        inform!(ui, "Wrote {}.", format_key_count(done));
+    } else if preview.change_count() > 0 {
+        confirm_changes(client, &source.instance, &preview)?;
+        let sender = Sender::new(client, &source.instance.instance_id, session);
+        outcome = sender.send_all(&mut spool, preview.change_count())?;
+        let verb = if preview.delete > 0 { "Wrote or deleted" } else { "Wrote" };
+        inform!(ui, "{verb} {}.", format_key_count(outcome.done));
     }
+    report(ui, import, &preview, outcome)
+}
+
+impl Import {
+    /// Checks the flags that depend on each other, and returns the prefix.
+    fn checked_prefix(&self, client: &Client) -> Result<Option<Vec<u8>>> {
+        let usage = |message: &str| UsageError(message.to_owned());
+        ensure!(!self.exit_code || client.is_dry_run(), usage("--exit-code needs --dry-run"));
+        let Some(prefix) = &self.prefix else { return Ok(None) };
+
+        let prefix = self.escaped.decode_key(prefix.as_bytes())?;
+        ensure!(
+            !self.prune || prefix.ends_with(b"/"),
+            usage("--prune needs a prefix that ends in /, because /app would also cover /app-old/")
+        );
+        if prefix.last().is_some_and(u8::is_ascii_alphanumeric) {
+            let prefix = escape_key(&prefix);
+            inform!(client.ui(), "warning: the prefix does not end in /, so `mode` becomes `{prefix}mode`.");
+        }
+        Ok(Some(prefix))
+    }
+}
+
+fn confirm_changes(client: &Client, instance: &Etcd, preview: &Preview) -> Result<()> {
+    if !confirm::is_interactive(client) {
+        return Ok(());
+    }
+    let writes = format_key_count(preview.create + preview.update);
+    let deletions = match preview.delete {
+        0 => String::new(),
+        count => format!(", and deletes {}", format_key_count(count)),
+    };
+
+    confirm::explain_loss(
+        client,
+        &format!("This writes {writes} to {}{deletions}.", confirm::instance_label(instance)),
+    );
+    ensure!(confirm::ask_yes_no(client.ui(), "Make these changes? [y/N]"), "nothing was changed");
+    Ok(())
+}
+
+/// Prints the way back, and fails unless every planned change was made.
+fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Result<()> {
+    let name = quote(&import.id);
+    // The way back comes first, because a closed stdout ends the command.
+    let undo_commands = rollback::commands(&format!("{} undo {name}", command_prefix()), &outcome);
+    match undo_commands.as_slice() {
+        [] => {}
+        [command] => inform!(ui, "To undo the import, run: {command}"),
+        commands => inform!(ui, "To undo the import, run:\n  {}", commands.join("\n  ")),
+    }
+    if outcome.has_unrecorded {
+        inform!(ui, "warning: the service has not recorded all of this import, so history lists it in several lines.");
+    }
+    if outcome.is_uncertain {
+        inform!(ui, "The failed request may have changed further keys. `cetcd history {name}` lists them.");
+    }
+
+    let Outcome { done, mut changed, error, .. } = outcome;
+    changed.sort_unstable();
+    let changed: Vec<KeyVerdict> = changed.into_iter().map(KeyVerdict::changed).collect();
     if ui.format == Format::Table {
         changed.iter().try_for_each(|step| step.print(ui))?;
     } else {
         let report = Report {
-            create_count: create,
-            update_count: update,
-            unchanged_count: unchanged,
-            skip_count: skip,
+            create_count: preview.create,
+            update_count: preview.update,
+            delete_count: preview.delete,
+            unchanged_count: preview.unchanged,
+            skip_count: preview.skip,
+            kept_count: preview.kept,
             done_count: done,
-            changes: shown.iter().map(KeyVerdict::to_change).collect(),
+            changes: preview.shown.iter().map(KeyVerdict::to_change).collect(),
             skipped: changed.iter().map(KeyVerdict::to_change).collect(),
+            undo_commands,
         };
         ui.print_data(&serde_json::to_value(report)?)?;
+    }
+
+    if let Some(error) = error {
+        let total = preview.change_count();
+        let stopped = format!("the import stopped after at least {done} of {total} keys (run it again for the rest)");
+        return Err(with_limit_hint(error, &name).context(stopped));
     }
     ensure!(
         changed.is_empty(),
@@ -261,70 +244,59 @@ pub fn run(client: &Client, import: &Import) -> Result<()> {
     Ok(())
 }
 
-fn choose_route(client: &Client, import: &Import, preview: &Preview) -> Result<Route> {
-    let trial = SetEtcdKeyRequest {
-        instance_id: import.id.clone(),
-        key: STANDARD.encode(&preview.largest.1),
-        unconditional: Some(true),
-        ..Default::default()
-    };
-    match preview.create + preview.update {
-        0 => Ok(Route::Api),
-        1..=MAX_AUDITED_KEYS => Route::choose(client, import.address, preview.longest, &trial),
-        _ => Ok(Route::Direct(too_many_keys())),
+/// Takes the API if it would accept the writes, and with `--prune` also a deletion.
+fn choose_route(client: &Client, import: &Import, preview: &Preview, prefix: &[u8]) -> Result<Route> {
+    let has_changes = preview.change_count() > 0;
+    if !has_changes && !import.prune {
+        return Ok(Route::Api);
     }
+    let key = STANDARD.encode(if has_changes { preview.largest.1.as_slice() } else { prefix });
+
+    let instance_id = import.id.clone();
+    let write = SetEtcdKeyRequest { instance_id, key, unconditional: Some(true), ..Default::default() };
+    let route = Route::choose(client, import.address, preview.longest, &write)?;
+    if !import.prune || matches!(route, Route::Direct(_)) {
+        return Ok(route);
+    }
+
+    let SetEtcdKeyRequest { instance_id, key, unconditional, .. } = write;
+    let deletion = DeleteEtcdKeyRequest { instance_id, key, unconditional, ..Default::default() };
+    Route::choose(client, import.address, preview.longest, &deletion)
 }
 
-fn too_many_keys() -> DirectReason {
-    DirectReason::new(format!("Only imports of up to {MAX_AUDITED_KEYS} keys go through the API."))
-}
-
-fn read(ui: &Ui, import: &Import) -> Result<Contents> {
-    let (source, name): (Box<dyn io::Read>, _) = if import.file.as_os_str() == "-" {
-        (Box::new(io::stdin()), "standard input".to_owned())
+fn read(ui: &Ui, import: &Import, prefix: Option<&[u8]>) -> Result<Contents> {
+    let is_stdin = import.file.as_os_str() == "-";
+    let name = if is_stdin { "standard input".to_owned() } else { import.file.display().to_string() };
+    let contents = if is_stdin {
+        file::parse(io::stdin(), prefix)
+    } else if import.file.is_dir() {
+        let lacks_prefix =
+            || UsageError(format!("{name} is a directory. Add its keys' prefix, as in --prefix /config/"));
+        directory::read(&import.file, prefix.ok_or_else(lacks_prefix)?)
     } else {
-        let name = import.file.display().to_string();
-        (Box::new(File::open(&import.file).with_context(|| format!("cannot read {name}"))?), name)
+        file::parse(File::open(&import.file).with_context(|| format!("cannot read {name}"))?, prefix)
     };
-    let contents = file::parse(source).with_context(|| format!("nothing was changed: cannot import {name}"))?;
+    let contents = contents.with_context(|| format!("nothing was changed: cannot import {name}"))?;
+
     ensure!(
         !contents.lacks_values || import.allow_empty,
         "nothing was changed: {name} has keys but no values, as after `etcdctl get --keys-only`. If the values are \
          really empty, add --allow-empty"
     );
-    if contents.is_partial {
-        inform!(ui, "warning: {name} has only some of the keys that matched, because etcdctl ran with --limit.");
-    }
-    if contents.keys.count() == 0 {
-        inform!(ui, "warning: {name} has no keys.");
+    let gap = if contents.is_partial {
+        Some("has only some of the keys that matched, because etcdctl ran with --limit")
+    } else if contents.keys.count() == 0 {
+        Some("has no keys")
+    } else if contents.may_be_partial && import.prune {
+        Some("does not name the prefix that was read, as `cetcd kv export` does, so it may lack keys")
+    } else {
+        None
+    };
+    if let Some(gap) = gap {
+        ensure!(!import.prune, "nothing was changed: {name} {gap}. --prune would delete the others");
+        inform!(ui, "warning: {name} {gap}.");
     }
     Ok(contents)
-}
-
-impl DirectSession {
-    fn transact(&self, txn: Txn, keys: usize) -> Result<TxnResponse> {
-        let limit = if keys > 1 { BATCH_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES };
-        let mut kv = self.etcd.kv_client().max_decoding_message_size(limit);
-        self.runtime.block_on(kv.txn(txn)).map_err(simplify_error)
-    }
-
-    /// Reads the keys of a batch, or of its first part if the whole is too large.
-    fn read_current_values(&self, mut batch: &[SpooledKey]) -> Result<Vec<Option<Pair>>> {
-        let responses = loop {
-            let reads: Vec<_> = batch.iter().map(|stored| TxnOp::get(&*stored.key, None)).collect();
-            match self.transact(Txn::new().and_then(reads), batch.len()) {
-                Err(error) if is_too_large(&error) && batch.len() > 1 => batch = &batch[..batch.len() / 2],
-                reply => break reply?.op_responses(),
-            }
-        };
-        ensure!(responses.len() == batch.len(), "etcd did not return every key that was requested");
-
-        let pair = |response: &TxnOpResponse| match response {
-            TxnOpResponse::Get(found) => found.kvs().first().map(Pair::from),
-            _ => None,
-        };
-        Ok(responses.iter().map(pair).collect())
-    }
 }
 
 /// Returns `None` if the user may not read the instance's limits.
@@ -333,54 +305,6 @@ pub fn instance_limits(client: &Client, instance: &Etcd) -> Option<Reply<Describ
 }
 
 impl HostedReader<'_> {
-    /// Reads the current state of the first keys of a batch: as many as fit into one response, and at least one.
-    fn read_current_values(&mut self, batch: &[SpooledKey]) -> Result<Vec<Option<Pair>>> {
-        let ranges: Vec<(&[u8], &[u8])> = batch.iter().map(|stored| (&stored.key[..], &[][..])).collect();
-        let Some(page) = self.read_through_api(&ranges, batch.len(), true)? else {
-            return self.session().context("there is no connection to etcd")?.read_current_values(batch);
-        };
-
-        let mut found = page.pairs.into_iter().peekable();
-        let mut current = Vec::new();
-        for stored in batch {
-            if page.more && found.peek().is_none() {
-                break;
-            }
-            current.push(found.next_if(|pair| pair.key == stored.key));
-        }
-        Ok(current)
-    }
-
-    /// Compares the file's keys with the cluster, and records the planned writes in `spool`.
-    fn compare(&mut self, ui: &Ui, spool: &Spool, import: &Import) -> Result<Preview> {
-        let (mut preview, mut progress) = (Preview::default(), Progress::new(ui));
-        let (mut after, mut compared, mut batch_keys) = (Vec::new(), 0, BATCH_KEYS);
-        loop {
-            let batch = spool.keys(&after, batch_keys)?;
-            if batch.is_empty() {
-                return Ok(preview);
-            }
-
-            let present = self.read_current_values(&batch)?;
-            for (stored, current) in batch.iter().zip(&present) {
-                let verdict = Verdict::decide(stored, current.as_ref(), import.drop_leases);
-                preview.add(stored, verdict, import.show);
-                if verdict.is_write() {
-                    spool
-                        .plan_write(&stored.key, current.as_ref().map_or(0, |pair| pair.mod_revision).cast_signed())?;
-                }
-                after.clone_from(&stored.key);
-            }
-
-            compared += present.len();
-            // A few large values must not slow down the rest of the file.
-            batch_keys = BATCH_KEYS.min(present.len() + 1);
-            if spool.count() > BATCH_KEYS {
-                progress.show_with("Comparing keys", &format!(": {compared} of {}", spool.count()));
-            }
-        }
-    }
-
     /// The bytes of the database that are in use, or 0 if no member reports them.
     fn used_bytes(&self, client: &Client) -> u64 {
         if let Some(session) = self.session() {
@@ -411,75 +335,6 @@ impl HostedReader<'_> {
             format_bytes(needed),
             format_bytes(free)
         );
-        Ok(())
-    }
-}
-
-struct Writer<'a> {
-    client: &'a Client,
-    /// The instance as the user named it.
-    id: &'a str,
-    /// Set if the route is direct.
-    session: Option<DirectSession>,
-}
-
-impl Writer<'_> {
-    /// Returns false, and writes nothing, if a key has changed since the preview.
-    fn send(&self, batch: &[SpooledKey]) -> Result<bool> {
-        let Some(session) = &self.session else { return self.send_to_api(batch) };
-
-        let unchanged = batch.iter().map(|one| Compare::mod_revision(&*one.key, CompareOp::Equal, one.mod_revision));
-        let puts = batch.iter().map(|one| TxnOp::put(&*one.key, &*one.value, None));
-        let txn = Txn::new().when(unchanged.collect::<Vec<_>>()).and_then(puts.collect::<Vec<_>>());
-        Ok(session.transact(txn, batch.len())?.succeeded())
-    }
-
-    fn send_to_api(&self, batch: &[SpooledKey]) -> Result<bool> {
-        let mut writes = batch.iter().map(|one| EtcdKeyWrite {
-            key: STANDARD.encode(&one.key),
-            content: STANDARD.encode(&one.value),
-            mod_revision: one.mod_revision.unsigned_abs(),
-        });
-        let Some(first) = writes.next() else { return Ok(true) };
-        let request = SetEtcdKeyRequest {
-            instance_id: self.id.to_owned(),
-            key: first.key,
-            content: first.content,
-            mod_revision: Some(first.mod_revision),
-            other_keys: Some(writes.collect()),
-            ..Default::default()
-        };
-
-        match route::send(self.client, &request) {
-            Err(error) if is_refusal(&error, Code::ResourceInUse) => Ok(false),
-            result => result.map(|_| true),
-        }
-    }
-
-    fn write_all(&self, spool: &Spool, total: usize, done: &mut usize, changed: &mut Vec<KeyVerdict>) -> Result<()> {
-        let (mut batch, mut progress) = (spool.planned_writes(&[], BATCH_KEYS)?, Progress::new(self.client.ui()));
-        while let Some(last) = batch.last() {
-            self.write(&batch, done, changed)?;
-            progress.show_with("Writing keys", &format!(": {done} of {total}"));
-            batch = spool.planned_writes(&last.key, BATCH_KEYS)?;
-        }
-        Ok(())
-    }
-
-    /// Writes the keys that are still as in the preview. A batch that fails as a whole is split.
-    fn write(&self, batch: &[SpooledKey], done: &mut usize, changed: &mut Vec<KeyVerdict>) -> Result<()> {
-        match (self.send(batch), batch) {
-            (Ok(true), _) => *done += batch.len(),
-            (Ok(false), [one]) => changed.push(KeyVerdict { key: one.key.clone(), verdict: Verdict::Changed }),
-            (Err(error), _) if batch.len() == 1 || !is_too_large(&error) => {
-                return Err(with_limit_hint(error, &quote(self.id)));
-            }
-            _ => {
-                let (first, second) = batch.split_at(batch.len() / 2);
-                self.write(first, done, changed)?;
-                self.write(second, done, changed)?;
-            }
-        }
         Ok(())
     }
 }

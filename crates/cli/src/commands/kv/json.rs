@@ -1,6 +1,6 @@
-//! Walks through a JSON file of any size. Only the value that is being parsed is in memory.
+//! Walks through a JSON file of any size. Only the value that is being parsed is in memory. Also writes JSON as ASCII.
 
-use std::io::Read;
+use std::{fmt::Write, io::Read};
 
 use anyhow::{Error, Result, anyhow, ensure};
 use cetcd_text::Chunks;
@@ -43,6 +43,26 @@ impl<R: Read> Cursor<R> {
     /// Parses the next value inside a list or an object.
     pub fn value<T: DeserializeOwned>(&mut self) -> Result<T> {
         let most = if self.peek()? == Some('"') { MAX_STRING_BYTES } else { usize::MAX };
+        self.parse_within(most)
+    }
+
+    /// Parses the next value if it is a string, of any length.
+    pub fn string(&mut self) -> Result<Option<String>> {
+        if self.peek()? == Some('"') { self.parse_within(usize::MAX).map(Some) } else { Ok(None) }
+    }
+
+    /// Returns the whole text, if only white space has been skipped. Returns `None` if it has more than `most` bytes.
+    pub fn into_text(mut self, most: usize) -> Result<Option<String>> {
+        let (lines, columns) = self.place;
+        while lines + columns + self.rest().len() <= most {
+            if !self.read_more()? {
+                return Ok(Some(["\n".repeat(lines).as_str(), " ".repeat(columns).as_str(), self.rest()].concat()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn parse_within<T: DeserializeOwned>(&mut self, most: usize) -> Result<T> {
         loop {
             let text = &self.rest()[..self.rest().floor_char_boundary(most)];
             let mut values = serde_json::Deserializer::from_str(text).into_iter();
@@ -140,6 +160,28 @@ impl<R: Read> Cursor<R> {
         let message = format!("{problem} at line {} column {column}", self.place.0 + line);
         anyhow!("{}; {}", cetcd_text::explain_syntax(&message, self.rest(), line), self.forms)
     }
+}
+
+/// JSON on one line, with only printable ASCII. Windows PowerShell garbles other characters in a redirection.
+pub fn to_ascii(value: &serde_json::Value) -> String {
+    let is_printable = |c: char| (' '..='~').contains(&c);
+    let json = value.to_string();
+    if json.chars().all(is_printable) {
+        return json;
+    }
+
+    let mut ascii = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_printable(c) {
+            ascii.push(c);
+        } else {
+            for unit in c.encode_utf16(&mut [0; 2]) {
+                // Writing to a string cannot fail.
+                let _ = write!(ascii, "\\u{unit:04x}");
+            }
+        }
+    }
+    ascii
 }
 
 fn is_error_at_end(text: &str, error: &serde_json::Error) -> bool {

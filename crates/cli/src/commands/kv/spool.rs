@@ -2,17 +2,19 @@
 //!
 //! A temporary SQLite database stays in memory until it exceeds its cache. Its file is private and is unlinked at once.
 
+use cetcd_cluster::edit::CompareAndSwap;
 use rusqlite::{Connection, params};
 
-/// A batch ends before the key that would make it larger than this. It then fits etcd's default request limit.
-const BATCH_BYTES: usize = 1 << 20;
+/// A batch ends before the key that would make it larger than this.
+const BATCH_BYTES: usize = 2 << 20;
 
 /// The transaction is never committed, because nothing outlives the connection.
 const SCHEMA: &str = "
     PRAGMA temp_store = FILE; PRAGMA journal_mode = OFF; PRAGMA cache_size = -16384;
     BEGIN;
     CREATE TABLE keys (key BLOB NOT NULL UNIQUE, had_lease INTEGER NOT NULL, value BLOB NOT NULL);
-    CREATE TABLE writes (key BLOB PRIMARY KEY, mod_revision INTEGER NOT NULL) WITHOUT ROWID;";
+    CREATE TABLE writes (key BLOB PRIMARY KEY, mod_revision INTEGER NOT NULL) WITHOUT ROWID;
+    CREATE TABLE deletions (key BLOB PRIMARY KEY, mod_revision INTEGER NOT NULL) WITHOUT ROWID;";
 
 /// The temporary file could not be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +37,14 @@ pub struct SpooledKey {
     pub mod_revision: i64,
 }
 
-/// The keys of a file, and which of them to write.
+/// One kind of planned changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    Writes,
+    Deletions,
+}
+
+/// The keys of a file, which of them to write, and which other keys to delete.
 #[derive(Debug)]
 pub struct Spool {
     database: Connection,
@@ -70,16 +79,35 @@ impl Spool {
         Ok(())
     }
 
+    pub fn plan_deletion(&self, key: &[u8], mod_revision: i64) -> Result<(), Error> {
+        self.database.prepare_cached("INSERT INTO deletions VALUES (?, ?)")?.execute(params![key, mod_revision])?;
+        Ok(())
+    }
+
+    pub fn has(&self, key: &[u8]) -> Result<bool, Error> {
+        Ok(self.database.prepare_cached("SELECT 1 FROM keys WHERE key = ?")?.exists([key])?)
+    }
+
     /// Returns up to `most` keys that sort after `after`.
     pub fn keys(&self, after: &[u8], most: usize) -> Result<Vec<SpooledKey>, Error> {
         self.batch("SELECT key, value, had_lease, 0 FROM keys WHERE key > ? ORDER BY key", after, most)
     }
 
-    /// Like [`Self::keys`], for the planned writes.
-    pub fn planned_writes(&self, after: &[u8], most: usize) -> Result<Vec<SpooledKey>, Error> {
-        let query = "SELECT key, value, had_lease, mod_revision FROM writes CROSS JOIN keys USING (key) \
-                     WHERE key > ? ORDER BY key";
-        self.batch(query, after, most)
+    /// Like [`Self::keys`], for the planned changes.
+    pub fn planned(&self, phase: Phase, after: &[u8], most: usize) -> Result<Vec<CompareAndSwap>, Error> {
+        let query = match phase {
+            Phase::Writes => {
+                "SELECT key, value, had_lease, mod_revision FROM writes CROSS JOIN keys USING (key) \
+                 WHERE key > ? ORDER BY key"
+            }
+            Phase::Deletions => "SELECT key, x'', 0, mod_revision FROM deletions WHERE key > ? ORDER BY key",
+        };
+        let change = |stored: SpooledKey| CompareAndSwap {
+            key: stored.key,
+            value: (phase == Phase::Writes).then_some(stored.value),
+            mod_revision: stored.mod_revision.unsigned_abs(),
+        };
+        Ok(self.batch(query, after, most)?.into_iter().map(change).collect())
     }
 
     fn batch(&self, query: &str, after: &[u8], most: usize) -> Result<Vec<SpooledKey>, Error> {

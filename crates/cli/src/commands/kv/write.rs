@@ -19,7 +19,7 @@ use super::{
     direct::{DirectReason, DirectSession},
     format_key_count, no_match_hint,
     route::{self, Route},
-    with_limit_hint,
+    sample, with_limit_hint,
 };
 use crate::{
     client::{Client, unless_refused},
@@ -158,6 +158,9 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
             Writer::Attached => exists.into(),
             Writer::Direct(session) => session.count(keys)?,
         };
+        if keys.prefix && count > 0 {
+            sample::print(client, target.purpose(KeyCommand::List, true));
+        }
         if client.is_dry_run() || count == 0 {
             inform!(ui, "Found {}. Nothing was deleted{}.", format_key_count(count), hint(count));
             return Changed { deleted: Some(0), found: Some(count), ..Changed::default() }.report(ui);
