@@ -12,10 +12,12 @@ test('a key is shown as the CLI prints it', () => {
 
 test('an export and the output of etcdctl give the same keys', () => {
   const common = { Key: '', Version: 1, CreateRevision: 2, ModRevision: 2, ValueSize: 0, Truncated: false }
-  const own = toFile([
+  const keys = [
     { ...common, Encoded: 'YQ==', Lease: null, Value: '', ValueEncoding: 'utf-8' },
     { ...common, Encoded: '/w==', Lease: '1f', Value: 'AP8=', ValueEncoding: 'base64' },
-  ])
+  ]
+  const own = toFile(keys, '订')
+  expect(own).toContain(String.raw`"Prefix":"\u8ba2"`)
   const etcdctl = '{"header":{},"kvs":[{"key":"YQ=="},{"key":"/w==","value":"AP8=","lease":7587869753155676417}]}'
   expect(fromFile(own)).toEqual([
     { key: 'YQ==', value: '', hadLease: false },

@@ -2005,10 +2005,12 @@ export interface SetEtcdKeyRequest {
   Unconditional?: boolean | null
   TtlSeconds?: number | null
   OtherKeys?: EtcdKeyWrite[] | null
+  ImportId?: number | null
   DryRun?: boolean | null
 }
 
 export interface SetEtcdKeyResponse {
+  Imported?: { SkippedKeys: string[] } | null
   Revision?: number | null
   Lease?: string | null
   TtlSeconds?: number | null

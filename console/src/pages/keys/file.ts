@@ -27,7 +27,11 @@ export function contentOf({ Value, ValueEncoding }: EtcdKey): string {
   return ValueEncoding === 'base64' ? (Value ?? '') : encoded(Value ?? '')
 }
 
-export function toFile(keys: EtcdKey[]): string {
+/** Windows PowerShell garbles other characters than ASCII in a pipe. */
+const toAscii = (json: string) =>
+  json.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+
+export function toFile(keys: EtcdKey[], prefix: string): string {
   const field = (name: string, bytes: string) => {
     const text = textOf(bytes)
     return text === undefined ? { [`${name}Base64`]: bytes } : { [name]: text }
@@ -35,7 +39,7 @@ export function toFile(keys: EtcdKey[]): string {
   const line = (key: EtcdKey) => {
     const { CreateRevision, ModRevision, Version, Lease } = key
     const content = { ...field('Key', key.Encoded), ...field('Value', contentOf(key)) }
-    return JSON.stringify({ CreateRevision, ModRevision, Version, Lease, ...content })
+    return toAscii(JSON.stringify({ CreateRevision, ModRevision, Version, Lease, ...content, Prefix: prefix }))
   }
   return `[\n${keys.map(line).join(',\n')}\n]\n`
 }

@@ -17,7 +17,7 @@ import { Button } from '../../ui/td'
 import { useShownInstance } from '../instance/context'
 import { decodeFile, fromFile, Refusal, toFile } from './file'
 import { printed, printedKey } from './names'
-import { compare, FILE_BYTES, isWrite, readFolder, type Step, write } from './transfer'
+import { batches, compare, FILE_BYTES, isWrite, readFolder, type Step, write } from './transfer'
 import { encoded } from './value'
 
 const MOST_ROWS = 100
@@ -97,7 +97,7 @@ export function ExportFolder({ prefix, onClose }: Props) {
   })
   const save = () => {
     const name = `${Name}-${prefix}-keys`.replace(/[^\p{L}\p{N}]+/gu, '-').slice(0, 100)
-    download(`${name}.json`, new Blob([toFile(data ?? [])], { type: 'application/json' }))
+    download(`${name}.json`, new Blob([toFile(data ?? [], prefix)], { type: 'application/json' }))
     onClose()
   }
   return (
@@ -158,9 +158,10 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
   const apply = async () => {
     await run(async (signal) => {
       setWritten(0)
-      for (const step of writes) {
-        if (await write(id, step, signal)) setWritten((count = 0) => count + 1)
-        else setSteps((all) => all?.map((one) => (one === step ? { ...one, verdict: 'changed' } : one)))
+      for (const batch of batches(writes)) {
+        const changed = await write(id, batch, signal)
+        setWritten((count = 0) => count + batch.length - changed.length)
+        setSteps((all) => all?.map((one) => (changed.includes(one) ? { ...one, verdict: 'changed' } : one)))
       }
     })
     await queries.invalidateQueries()

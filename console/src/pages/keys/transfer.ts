@@ -14,11 +14,16 @@ const VALUE_BYTES = 64 << 10
 export const FILE_BYTES = 64 << 20
 const PAGE = 100
 const ATTEMPTS = 3
+/** The limits of one request of an import. */
+const BATCH_KEYS = 128
+const BATCH_BYTES = 1 << 20
 
 export interface Step extends Stored {
   verdict: 'create' | 'update' | 'unchanged' | 'hadLease' | 'hasLease' | 'changed'
   /** In the preview. It is 0 if the key did not exist. */
   modRevision: number
+  /** Makes all keys of the file one change in the history. */
+  importId: number
 }
 
 export const isWrite = ({ verdict }: Step) => verdict === 'create' || verdict === 'update'
@@ -101,9 +106,11 @@ export async function compare(id: string, stored: Stored[], signal: AbortSignal)
   } else {
     for (const { key } of stored) keep((await patiently('DescribeEtcdKeys', { InstanceId: id, Key: key }, signal)).Keys)
   }
+  // Steps that are compared again keep their number, so a resumed import stays one change.
+  const importId = 100_000_000 + Math.floor(Math.random() * 900_000_000)
   return stored.map((one) => {
     const found = current.get(one.key)
-    return { ...one, verdict: verdictOf(one, found), modRevision: found?.ModRevision ?? 0 }
+    return { importId, ...one, verdict: verdictOf(one, found), modRevision: found?.ModRevision ?? 0 }
   })
 }
 
@@ -114,13 +121,30 @@ function verdictOf({ value, hadLease }: Stored, found: EtcdKey | undefined): Ste
   return found ? 'update' : 'create'
 }
 
-/** Writes a key. Returns false if it changed after the preview. */
-export async function write(id: string, { key, value, modRevision }: Step, signal: AbortSignal): Promise<boolean> {
-  try {
-    await patiently('SetEtcdKey', { InstanceId: id, Key: key, Content: value, ModRevision: modRevision }, signal)
-    return true
-  } catch (error) {
-    if (error instanceof ApiError && error.code === 'ResourceInUse') return false
-    throw error
+/** Divides the keys to write into requests. */
+export function batches(steps: Step[]): Step[][] {
+  const all: Step[][] = []
+  let bytes = 0
+  for (const step of steps) {
+    const last = all.at(-1)
+    const size = step.key.length + step.value.length
+    const fits = last !== undefined && last.length < BATCH_KEYS && bytes + size <= BATCH_BYTES
+    if (fits) last.push(step)
+    else all.push([step])
+    bytes = fits ? bytes + size : size
   }
+  return all
+}
+
+/** Writes a batch of keys. Returns those that were skipped, because they changed after the preview. */
+export async function write(id: string, batch: Step[], signal: AbortSignal): Promise<Step[]> {
+  const [first, ...OtherKeys] = batch.map((step) => ({
+    Key: step.key,
+    Content: step.value,
+    ModRevision: step.modRevision,
+  }))
+  if (!first) return []
+  const request = { InstanceId: id, ...first, OtherKeys, ImportId: batch[0]?.importId }
+  const { Imported } = await patiently('SetEtcdKey', request, signal)
+  return batch.filter((step) => Imported?.SkippedKeys.includes(step.key))
 }
