@@ -27,7 +27,7 @@ def load(server, pairs, *words, **options):
 
 
 def pairs_of(server, prefix):
-    revisions = ("CreateRevision", "ModRevision", "Version")
+    revisions = ("CreateRevision", "ModRevision", "Version", "Prefix")
     return [{name: value for name, value in one.items() if name not in revisions} for one in json.loads(kv(server, "export", prefix))]
 
 
@@ -50,7 +50,8 @@ def test_import_previews_and_writes_an_export(server, tool):
     kv(server, "del", r"/x/\xff\x00", "--escaped")
     kv(server, "del", "/x/empty")
     changed = pairs_of(server, "/x/")
-    assert kv(server, "import", "x.json", "--dry-run").split() == ["update", "/x/edited", "create", "/x/empty", "create", r"/x/\xff\x00"]
+    listed = [line for line in kv(server, "import", "x.json", "--dry-run").splitlines() if not line.startswith(" ")]
+    assert " ".join(listed).split() == ["update", "/x/edited", "create", "/x/empty", "create", r"/x/\xff\x00"]
     declined = on_screen(server, "kv", "import", "orders", "x.json", answers=["n"], code=1)
     assert "2 to create, 1 to update, 1 unchanged" in declined.text and pairs_of(server, "/x/") == changed
     on_screen(server, "kv", "import", "orders", "x.json", answers=["y"])

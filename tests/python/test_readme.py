@@ -37,6 +37,7 @@ TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo")
 SECTIONS_TESTED_ELSEWHERE = {
     "backups": ["Restore to a point in time"],
     "connect": ["Reach an instance"],
+    "operate": ["Keep a prefix in Git"],
     "troubleshoot": ["Find out who loads a cluster"],
 }
 # These need a service that can archive. Each has a guide, its heading, and the sections to skip.
