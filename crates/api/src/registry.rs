@@ -162,6 +162,7 @@ macro_rules! for_each_action {
             MoveEtcdLeader,
             OpenEtcdEventStream,
             PauseEtcdInstance,
+            RecordEtcdKeyImport,
             RecoverEtcdInstance,
             RedeemDeviceSignIn,
             RedeemSignInCode,

@@ -63,7 +63,7 @@ const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcd
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \
     ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention RestoreEtcdSnapshot RevokeEtcdLease \
     ModifyEtcdMaintenance \
-    ModifyEtcdKeyAccess ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
+    ModifyEtcdKeyAccess RecordEtcdKeyImport ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
 async fn every_other_change_in_the_registry_is_refused() {

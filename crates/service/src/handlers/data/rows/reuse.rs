@@ -72,7 +72,7 @@ impl PageBuilder<'_> {
         let viewer = (&self.request, self.language, self.shows_callers);
         let place = (&stretch.timeline, stretch.revisions.start(), after, self.response.changes.len());
         let cluster = (self.roots.all(), &self.histories.branch, &self.histories.others);
-        let records = (&self.undos, self.callers.fingerprint());
+        let records = (&self.undos, self.imports, self.callers.fingerprint());
         Sha256::digest(format!("{viewer:?} {place:?} {cluster:?} {records:?}")).into()
     }
 
