@@ -72,7 +72,10 @@ action! {
         states: MEMBERS except [External, Migrating, Finishing, Restoring],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
-        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
+        errors: [
+            FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceInUse,
+            ResourceNotFound, ResourceUnavailable,
+        ],
         request: SetEtcdUserRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
@@ -83,6 +86,11 @@ action! {
             "Password" password: Option<String> => length(1, 72), sensitive(), example("123");
             /// Roles of the user, at most 100. Replaces the current list.
             "Roles" roles: Option<Vec<String>> => items(0, 100), example("[\"app\"]");
+            /// Refuses the request if the user exists. Default: false.
+            "CreateOnly" create_only: Option<bool> => example("false");
+            /// Refuses the request unless the user exists and has exactly these roles, at most 100, in any order. Cannot
+            /// be combined with CreateOnly.
+            "ExpectedRoles" expected_roles: Option<Vec<String>> => items(0, 100), example("[\"app\"]");
         }
         response: SetEtcdUserResponse {
             /// How the open client connections end. Null if the change took no access away, so they stay open.
@@ -102,7 +110,8 @@ action! {
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound, ResourceUnavailable,
+            FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied,
+            ResourceInUse, ResourceNotFound, ResourceUnavailable,
         ],
         request: SetEtcdRoleRequest {
             /// ID of the instance.
@@ -112,6 +121,12 @@ action! {
             /// Permissions of the role, at most 100 key ranges. Replaces the current list.
             "Permissions" permissions: Vec<EtcdPermission> => items(0, 100),
                 example(r#"[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]"#);
+            /// Refuses the request if the role exists. Default: false.
+            "CreateOnly" create_only: Option<bool> => example("false");
+            /// Refuses the request unless the role exists and has exactly these permissions, at most 100, in any order.
+            /// Cannot be combined with CreateOnly.
+            "ExpectedPermissions" expected_permissions: Option<Vec<EtcdPermission>> => items(0, 100),
+                example(r#"[{"Type":"read","Key":"/app/","Scope":"prefix"}]"#);
         }
         response: SetEtcdRoleResponse {
             /// How the open client connections end. Null if the change took no access away, so they stay open.

@@ -23,3 +23,4 @@ mod rows;
 pub(crate) mod rpc_methods;
 mod trimmed;
 pub(crate) mod undo;
+mod user_conditions;

@@ -14,7 +14,7 @@ use super::*;
 
 fn user(id: &InstanceId, name: &str, roles: &[&str]) -> SetEtcdUserRequest {
     let roles = Some(roles.iter().map(|role| (*role).to_owned()).collect());
-    SetEtcdUserRequest { instance_id: id.to_string(), name: name.to_owned(), password: None, roles }
+    SetEtcdUserRequest { instance_id: id.to_string(), name: name.to_owned(), roles, ..Default::default() }
 }
 
 fn role(id: &InstanceId, name: &str, keys: &[&str]) -> SetEtcdRoleRequest {
@@ -29,6 +29,7 @@ fn role(id: &InstanceId, name: &str, keys: &[&str]) -> SetEtcdRoleRequest {
         instance_id: id.to_string(),
         name: name.to_owned(),
         permissions: keys.iter().map(permission).collect(),
+        ..Default::default()
     }
 }
 
@@ -91,4 +92,40 @@ async fn only_a_change_that_narrows_access_marks_the_instance() {
     assert_eq!(open, Some(cetcd_api::values::OpenConnections::Closing));
     let mark = instance().spec.meta.narrowing;
     assert_eq!((mark.number, mark.is_unconfirmed, instance().generation), (2, false, generation));
+}
+
+#[tokio::test]
+async fn create_only_refuses_a_name_that_exists() {
+    let (bench, id) = settled().await;
+    let new_user = |name: &str| SetEtcdUserRequest { create_only: Some(true), ..user(&id, name, &[]) };
+    let new_role = |name: &str| SetEtcdRoleRequest { create_only: Some(true), ..role(&id, name, &[]) };
+
+    refusal(bench.ask::<SetEtcdUser>(new_user("app")).await, Code::FailedOperationResourceExistAlready);
+    refusal(bench.ask::<SetEtcdRole>(new_role("app")).await, Code::FailedOperationResourceExistAlready);
+    assert!(bench.clusters.changed.lock().unwrap().is_empty());
+
+    bench.ask::<SetEtcdUser>(new_user("other")).await.unwrap();
+    bench.ask::<SetEtcdRole>(new_role("other")).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_edit_is_refused_unless_its_subject_is_as_expected() {
+    let (bench, id) = settled().await;
+    let edit_user = |name: &str, seen: &[&str]| SetEtcdUserRequest {
+        expected_roles: user(&id, name, seen).roles,
+        ..user(&id, name, &[])
+    };
+    let edit_role = |name: &str, seen: &[&str]| SetEtcdRoleRequest {
+        expected_permissions: Some(role(&id, name, seen).permissions),
+        ..role(&id, name, &[])
+    };
+
+    refusal(bench.ask::<SetEtcdUser>(edit_user("app", &[])).await, Code::ResourceInUse);
+    refusal(bench.ask::<SetEtcdUser>(edit_user("gone", &[])).await, Code::ResourceNotFound);
+    refusal(bench.ask::<SetEtcdRole>(edit_role("app", &["/app/", "/revoked/"])).await, Code::ResourceInUse);
+    refusal(bench.ask::<SetEtcdRole>(edit_role("gone", &[])).await, Code::ResourceNotFound);
+    assert!(bench.clusters.changed.lock().unwrap().is_empty());
+
+    bench.ask::<SetEtcdUser>(edit_user("app", &["app"])).await.unwrap();
+    bench.ask::<SetEtcdRole>(edit_role("app", &["/app/"])).await.unwrap();
 }

@@ -161,7 +161,7 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     let existing = client.list(&DescribeEtcdRolesRequest { instance_id: id.into(), ..Default::default() })?;
     let before = existing.iter().find(|role| role.name == *name).map(|role| role.permissions.clone());
     let permissions = merge_permissions(before.clone().unwrap_or_default(), wanted);
-    let role = SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions };
+    let role = SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions, ..Default::default() };
     client.check_with_dry_run(&role)?;
     if before.as_ref() != Some(&role.permissions) {
         require_unshared_role(id, name, users)?;
@@ -170,7 +170,7 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     roles.retain(|role| role != name);
     let other_roles = roles.clone();
     roles.push(name.clone());
-    let user = SetEtcdUserRequest { instance_id: id.into(), name: name.clone(), password: None, roles: None };
+    let user = SetEtcdUserRequest { instance_id: id.into(), name: name.clone(), ..Default::default() };
     client.check_with_dry_run(&user)?;
     let enabling = require_enforcement(client, grant, &listed, has_certificates)?;
     let prepare = || CredentialsDir::prepare(client, id, grant.address, &grant.out, grant.owner);

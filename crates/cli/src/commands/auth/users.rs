@@ -170,6 +170,7 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
                 name: name.clone(),
                 password: None,
                 roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
+                ..Default::default()
             };
             if *password || *password_stdin {
                 announce_lockout(client, id, name);
@@ -286,8 +287,12 @@ pub fn run_roles(client: &Client, command: &Roles) -> Result<()> {
             let prefixes = prefixes.iter().map(|grant| grant.to_permission("prefix", *escaped));
             let permissions =
                 prefixes.chain(keys.iter().map(|grant| grant.to_permission("key", *escaped))).collect::<Result<_>>()?;
-            let answer =
-                client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions })?;
+            let answer = client.call(&SetEtcdRoleRequest {
+                instance_id: id.into(),
+                name: name.clone(),
+                permissions,
+                ..Default::default()
+            })?;
             open_connections::report(client.ui(), id, answer.open_connections);
             warn_if_off(client, id, "any client");
             Ok(())

@@ -26,6 +26,7 @@ use cetcd_rules::cluster::divergence::may_lose_password_changes;
 use super::{
     clusters::{requested_page, unconfirmed_write_error, unresponsive_error},
     narrowing::open_connections,
+    user_conditions::{Condition, parse_expected_permissions},
 };
 use crate::{Context, Handler, Service, accounts::people::Password, dry_run, steps::SuggestionExt};
 
@@ -85,6 +86,12 @@ impl Handler<SetEtcdUser> for Service {
             )
             .with_suggested_action(Suggestion::SetPassword, "ModifyEtcdAttribute"));
         }
+        let condition = Condition::parse(request.create_only, request.expected_roles, "ExpectedRoles")?;
+        let _alone = self.lock_users(&instance.id).await;
+        if let Some(condition) = &condition {
+            self.require_user_state(&instance, &request.name, condition).await?;
+        }
+
         let user = DesiredUser {
             name: request.name,
             password: request.password.map(Into::into),
@@ -126,6 +133,14 @@ impl Handler<SetEtcdRole> for Service {
             }
             permissions.push(wanted);
         }
+
+        let expected = request.expected_permissions.as_deref().map(parse_expected_permissions).transpose()?;
+        let condition = Condition::parse(request.create_only, expected, "ExpectedPermissions")?;
+        let _alone = self.lock_users(&instance.id).await;
+        if let Some(condition) = &condition {
+            self.require_role_state(&instance, &request.name, condition).await?;
+        }
+
         let open_connections =
             self.change_users(context, &instance, Change::SetRole(Role { name: request.name, permissions })).await?;
         Ok(SetEtcdRoleResponse { open_connections })
@@ -136,6 +151,7 @@ impl Handler<DeleteEtcdUser> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdUserRequest) -> Result<DeleteEtcdUserResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
+        let _alone = self.lock_users(&instance.id).await;
         let open_connections = self.change_users(context, &instance, Change::DeleteUser(request.name.clone())).await?;
         self.forget_password(context, &Password { instance: instance.id.clone(), user: request.name.clone() }).await;
         // The user is gone, so a failure to list its certificates must not fail the request.
@@ -148,6 +164,7 @@ impl Handler<DeleteEtcdRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdRoleRequest) -> Result<DeleteEtcdRoleResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
+        let _alone = self.lock_users(&instance.id).await;
         let open_connections = self.change_users(context, &instance, Change::DeleteRole(request.name)).await?;
         Ok(DeleteEtcdRoleResponse { open_connections })
     }
@@ -236,7 +253,7 @@ pub(crate) fn invalid_parameter(place: &str, Text { en, zh }: Text) -> Error {
 }
 
 /// Converts a permission to its form in the API.
-fn to_api_permission(permission: &Permission) -> EtcdPermission {
+pub(super) fn to_api_permission(permission: &Permission) -> EtcdPermission {
     let Permission { access, from, to } = permission;
     let begins = KeyRange::page(from.clone(), None, 0);
     let (scope, key, end): (_, &[u8], &[u8]) = match to.as_slice() {
@@ -246,7 +263,9 @@ fn to_api_permission(permission: &Permission) -> EtcdPermission {
         to if *to == *begins.to => ("prefix", from, &[]),
         to => ("range", from, to),
     };
-    let is_text = std::str::from_utf8(key).is_ok() && std::str::from_utf8(end).is_ok();
+    // A request cannot contain control characters, so the caller could not send such a text back.
+    let is_plain = |bytes: &[u8]| std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control));
+    let is_text = is_plain(key) && is_plain(end);
     let text = |bytes: &[u8]| {
         if is_text { String::from_utf8_lossy(bytes).into_owned() } else { BASE64_STANDARD.encode(bytes) }
     };
@@ -265,7 +284,7 @@ fn to_api_permission(permission: &Permission) -> EtcdPermission {
 }
 
 /// Converts a permission from its form in the API.
-fn parse_permission(place: &str, permission: &EtcdPermission) -> Result<Permission, Error> {
+pub(super) fn parse_permission(place: &str, permission: &EtcdPermission) -> Result<Permission, Error> {
     let bytes = |text: &str| match permission.encoding.as_deref() {
         Some("base64") => BASE64_STANDARD.decode(text).map_err(|_| {
             invalid_parameter(
@@ -339,6 +358,7 @@ mod tests {
             (b"/a", b"\0", "onward", "/a"),
             (b"/a", b"/c", "range", "/a"),
             (b"\xff", b"", "key", "/w=="),
+            (b"\0", b"/m", "range", "AA=="),
             (b"/a\xff", b"/b", "prefix", "L2H/"),
         ] {
             let known = permission(from, to);
