@@ -69,7 +69,10 @@ fn replace_name_with_id(client: &Client, value: &mut Value) -> Result<()> {
 
 /// The IDs of the existing instances with this name.
 pub fn ids_for_name(client: &Client, name: &str) -> Result<Vec<String>> {
-    Ok(instances(client)?.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect())
+    // The server trims a new name. Earlier releases stored it as it was given.
+    let names = [name, name.trim()];
+    let all = instances(client)?;
+    Ok(all.iter().filter(|one| names.contains(&one.name.as_str())).map(|one| one.instance_id.clone()).collect())
 }
 
 /// The names of existing instances, and of deleted ones that have backups. A list that cannot be read is left out.

@@ -20,7 +20,7 @@ action! {
         request: ModifyEtcdAttributeRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => aliases(&["InstancedId"]), example("etcd-1234abcd");
-            /// New name, 1 to 60 characters, no control characters.
+            /// New name, 1 to 60 characters, no control characters. White space around it is removed.
             "Name" name: Option<String> => length(1, 60), example("test");
             /// New description, at most 256 characters; newlines and tabs are allowed.
             "Description" description: Option<String> => length(0, 256), multiline(), example("example");

@@ -20,7 +20,7 @@ action! {
             UnsupportedOperation,
         ],
         request: AttachEtcdClusterRequest {
-            /// Name of the instance, 1 to 60 characters.
+            /// Name of the instance, 1 to 60 characters. White space around it is removed.
             "Name" name: String => length(1, 60), example("kubeadm");
             /// Access to the cluster's keys, as in ModifyEtcdKeyAccess. `read` and `write` need the permission for that
             /// action. Default: as the server setting `console.keys` allows, or none if that is unset.

@@ -26,7 +26,7 @@ action! {
             ResourceNotFound, ResourceUnavailable, UnsupportedOperation,
         ],
         request: CreateEtcdInstanceRequest {
-            /// Name of the instance, 1 to 60 characters, no control characters.
+            /// Name of the instance, 1 to 60 characters, no control characters. White space around it is removed.
             "Name" name: String => length(1, 60), example("etcd-cluster-1");
             /// ID of the VPC to create the instance in.
             "VpcId" vpc_id: String => length(1, 64), example("vpc-abcd1234");

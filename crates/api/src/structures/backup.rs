@@ -145,7 +145,7 @@ structure! {
     /// original instance, also if it was deleted. If it is unknown or belongs to another account, the defaults are three
     /// members in all subnets of the region's first VPC, with the snapshot's etcd version.
     in EtcdRestoreTarget {
-        /// Name of the new instance, 1 to 60 characters.
+        /// Name of the new instance, 1 to 60 characters. White space around it is removed.
         "Name" name: String => length(1, 60), example("restored");
         /// Code of the region to create the instance in. Default: the region of the request.
         "Region" region: Option<String> => length(0, 64), example("ap-guangzhou");

@@ -106,3 +106,17 @@ async fn a_change_that_loses_every_race_is_refused_for_now() {
     let text = refusal(bench.ask::<ModifyEtcdAttribute>(request).await, Code::ResourceInUse);
     assert!(text.contains(id.as_str()), "{text}");
 }
+
+#[tokio::test]
+async fn a_name_is_trimmed_and_a_blank_one_is_refused() {
+    let (bench, id) = settled().await;
+    let rename = |name: &str| ModifyEtcdAttributeRequest {
+        instance_id: id.to_string(),
+        name: Some(name.to_owned()),
+        ..Default::default()
+    };
+
+    bench.ask::<ModifyEtcdAttribute>(rename(" my orders\u{3000}")).await.unwrap();
+    assert!(bench.ask::<ModifyEtcdAttribute>(rename("  ")).await.is_err());
+    assert_eq!(bench.instance(&id).await.spec.meta.name, "my orders");
+}

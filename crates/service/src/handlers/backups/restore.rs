@@ -333,7 +333,7 @@ impl Service {
         }
         Ok(Spec {
             meta: Meta {
-                name: target.name.clone(),
+                name: parameters::parse_name(&target.name, "NewInstance.Name")?,
                 description: String::new(),
                 pause: None,
                 deletion_protection: false,

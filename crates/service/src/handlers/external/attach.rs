@@ -25,7 +25,9 @@ use super::check::{CheckedAttachment, ConnectionParams};
 use crate::{
     Context, Handler, KeyAccess, Service,
     handlers::{
-        archive::default::archive_effect, data::key_access, instances::create::creation_conflict_error,
+        archive::default::archive_effect,
+        data::key_access,
+        instances::{create::creation_conflict_error, parameters::parse_name},
         lookup::format_api_time,
     },
     states::refusal::only_for_external,
@@ -59,6 +61,7 @@ impl Handler<AttachEtcdCluster> for Service {
             context.require_effect(archive_effect(is_on), &context.instance_resource("*"))?;
         }
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password, .. } = request;
+        let name = parse_name(&name, "Name")?;
         self.require_quota(context).await?;
         let given = ConnectionParams { endpoints, ca_cert, cert, key, user, password };
         let CheckedAttachment { attachment, secrets, version, failed } =

@@ -115,7 +115,7 @@ impl Service {
     ) -> Result<(), Error> {
         let spec = &mut instance.spec;
         if let Some(name) = &request.name {
-            spec.meta.name.clone_from(name);
+            spec.meta.name = parameters::parse_name(name, "Name")?;
         }
         if let Some(description) = &request.description {
             spec.meta.description.clone_from(description);

@@ -82,7 +82,7 @@ impl CreateParams {
         let charge = parameters::parse_charge(request.charge_type, request.charge_prepaid, "ChargePrepaid")?;
         let spec = Spec {
             meta: Meta {
-                name: request.name,
+                name: parameters::parse_name(&request.name, "Name")?,
                 description: request.description.unwrap_or_default(),
                 charge,
                 kept_history: kept_history.unwrap_or_default(),

@@ -22,6 +22,16 @@ use zeroize::Zeroizing;
 /// The longest time that etcd can count in nanoseconds, in seconds.
 const MAX_RETENTION_SECONDS: u64 = i64::MAX as u64 / 1_000_000_000;
 
+/// An instance's name without the white space around it, which nobody could see or would type.
+pub(crate) fn parse_name(name: &str, parameter: &str) -> Result<String, Error> {
+    let trimmed = name.trim();
+    if trimmed.is_empty() {
+        let expected = text!("a name that is not only white space", "不全是空白字符的名称");
+        return Err(Error::wrong_value(name, parameter).with_expected(expected));
+    }
+    Ok(trimmed.to_owned())
+}
+
 /// Returns the VPC if it is in the region and has all the subnets, and no subnet is named twice.
 pub(crate) fn check_subnets<'a>(
     wanted: &str,
