@@ -108,23 +108,14 @@ def test_what_somebody_does_by_hand_is_put_right_only_where_the_owner_asked_for_
     until("the owner is told what is missing", lambda: "ModifyEtcdAttribute" in str(cluster.healthy()), 30)
     assert cluster.lets_in("root:by-hand")
     refused("OperationDenied", lambda: cluster.ask(EnableAuth=False))
-    # A wrong password helps nobody, and a right one ends the waiting for it.
-    cluster.ask(Password="a wrong one")
+    refused("OperationDenied", lambda: cluster.ask(Password="a wrong one"))
     wait = [{"Name": "resourceId", "Values": [cluster.instance]}, {"Name": "taskType", "Values": ["modify_attribute"]}]
     api = Sdk(own_server)
 
-    def told_the_right_one():
-        try:
-            cluster.ask(Password="by-hand")
-            return True
-        except Exception as denied:
-            assert "OperationDenied" in str(denied), denied
-            return False
-
-    until("the right password takes the place of the wrong one", told_the_right_one, 30)
+    cluster.ask(Password="by-hand")
     until_idle(api, cluster.instance)
     states = sorted(task["LifeState"] for task in api.call("DescribeEtcdTasks", {"Filters": wait})["Tasks"])
-    assert states == ["done", "failed"], states
+    assert states == ["done"], states
     cluster.guarded_by("by-hand")
     until("it is well", lambda: cluster.healthy() is True, 10)
     cluster.change(EnableAuth=True, Password="by-the-api")

@@ -57,7 +57,15 @@ async fn a_dry_run_reports_who_is_left_and_changes_nothing() {
 #[tokio::test]
 async fn a_recovery_is_a_new_generation_and_a_task_and_ends_the_one_that_cannot_go_on() {
     let (bench, id) = without_quorum(vec![survivor(0, 7)]).await;
-    bench.ask::<ResizeEtcdInstance>(ResizeEtcdInstanceRequest { instance_id: id.to_string(), size: 5 }).await.unwrap();
+    let resize = || ResizeEtcdInstanceRequest { instance_id: id.to_string(), size: 5 };
+    assert!(refusal(bench.ask::<ResizeEtcdInstance>(resize()).await, Code::OperationDenied).contains("lost quorum"));
+
+    // The quorum is lost during the resize.
+    let lost = bench.service.view.status(&id).unwrap();
+    bench.set_status(&id, &running(3)).await;
+    bench.ask::<ResizeEtcdInstance>(resize()).await.unwrap();
+    bench.set_status(&id, &lost).await;
+
     bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await.unwrap();
     let instance = bench.instance(&id).await;
     assert_eq!((instance.generation, instance.spec.requests.recovery_asked, instance.spec.cluster.size), (3, 3, 5));

@@ -9,10 +9,12 @@ use cetcd_api::{
     },
     refusal,
 };
+use cetcd_cluster::Login;
 use cetcd_core::{
     Instance, InstanceId, desired::task::TaskKind, recorded::internet::requires_credentials,
     report::suggestion::Suggestion,
 };
+use cetcd_rules::diagnosis::causes::awaits_password;
 use cetcd_store::{Compare, records};
 
 use super::{client_auth::check_password, internet::auth_required_error, parameters};
@@ -23,6 +25,7 @@ use crate::{
         commit::store_error,
         converge::{ChangeOptions, SecretWrite},
     },
+    dry_run,
     steps::SuggestionExt,
 };
 
@@ -42,6 +45,9 @@ impl Handler<ModifyEtcdAttribute> for Service {
         request.password.as_deref().map_or(Ok(()), |password| check_password(password, "Password"))?;
         if request.enable_auth == Some(false) && self.auth_is_on(&instance).await == Some(true) {
             return Err(auth_stays_on_error(&instance.id));
+        }
+        if let Some(password) = &request.password {
+            self.require_present_password(&instance, password).await?;
         }
         let intent = if request.password.is_some() {
             let matters = request.enable_auth == Some(true) && self.open_change_task(&instance.id).is_some();
@@ -156,6 +162,29 @@ impl Service {
                 |error| tracing::debug!(instance = %instance.id, %error, "cannot determine whether etcd authentication is on"),
             )
             .ok()
+    }
+
+    /// While cetcd cannot log in, only root's present password is of use. Refuses one that etcd rejects. If no member
+    /// can check it, the controller tries it later. A dry run may carry a placeholder, and is not checked.
+    async fn require_present_password(&self, instance: &Instance, password: &str) -> Result<(), Error> {
+        let id = &instance.id;
+        let is_awaited = self.view.status(id).is_some_and(|status| awaits_password(&status));
+        if !is_awaited || dry_run::is_active() {
+            return Ok(());
+        }
+
+        let Ok(through) = self.member_targets(instance).await else { return Ok(()) };
+        let login = Login { user: "root".to_owned(), password: password.to_owned().into() };
+        let verdict = self.clusters.reader.check_password(&through, &login).await;
+        if !matches!(verdict, Ok(Some(false))) {
+            return Ok(());
+        }
+
+        Err(refusal!(
+            OperationDenied,
+            "etcd rejected this password for root, so nothing was changed. cetcd cannot log in to the instance `{id}`, and needs the password that root has now.",
+            "etcd 拒绝了这个 root 密码，因此未做任何修改。cetcd 目前无法登录实例 `{id}`，需要提供 root 当前的密码。"
+        ))
     }
 
     /// Prepares the write that adds `password` to the instance's root passwords.

@@ -83,6 +83,9 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                 }
             }
             let alter = |instance: &mut Instance| {
+                if let Some(size) = size {
+                    self.require_quorum_to_resize(instance, size)?;
+                }
                 let before = instance.spec.clone();
                 let spec = &mut instance.spec;
                 if let Some(compaction) = &compaction {

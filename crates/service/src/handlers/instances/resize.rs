@@ -13,7 +13,7 @@ use cetcd_core::{
     base::upgrade::{self, Refusal},
     desired::task::TaskKind,
     recorded::status::Phase,
-    report::suggestion::Suggestion,
+    report::{condition::ConditionKind, suggestion::Suggestion},
 };
 use cetcd_rules::changes::progress::phase;
 
@@ -29,6 +29,7 @@ impl Handler<ResizeEtcdInstance> for Service {
     ) -> Result<ResizeEtcdInstanceResponse, Error> {
         let size = parameters::parse_cluster_size(request.size, "Size")?;
         self.change_desired_state(context, &request.instance_id, TaskKind::ResizeInstance, |instance| {
+            self.require_quorum_to_resize(instance, size)?;
             instance.spec.cluster.size = size;
             Ok(())
         })
@@ -71,6 +72,23 @@ impl Service {
     pub(crate) fn desired_version(&self, instance: &Instance) -> EtcdVersion {
         let status = self.view.status(&instance.id);
         status.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)).clone()
+    }
+
+    /// Refuses another size after a loss of quorum. The recovery would fail the task, and then apply that size.
+    pub(super) fn require_quorum_to_resize(&self, instance: &Instance, size: u8) -> Result<(), Error> {
+        let id = &instance.id;
+        let Some(status) = self.view.status(id) else { return Ok(()) };
+        let is_lost = status.quorum.loss().is_some() && !status.fails_transiently(ConditionKind::Quorum);
+        if !is_lost || size == instance.spec.cluster.size {
+            return Ok(());
+        }
+
+        Err(refusal!(
+            OperationDenied,
+            "The instance `{id}` cannot be resized, because its cluster has lost quorum. `cetcd status {id}` shows the cause and the next step.",
+            "实例 `{id}` 的集群已失去法定人数，无法调整成员数。请执行 `cetcd status {id}` 查看原因和下一步操作。"
+        )
+        .with_suggestion(Suggestion::Status))
     }
 
     /// Refuses a change of the version while a member is missing. The last argument is its verb in both languages.
