@@ -100,6 +100,7 @@ macro_rules! for_each_action {
             DescribeEtcdQuota,
             DescribeEtcdRecovery,
             DescribeEtcdRegions,
+            DescribeEtcdRetentionChange,
             DescribeEtcdRoles,
             DescribeEtcdSilences,
             DescribeEtcdSlowRequests,

@@ -184,6 +184,37 @@ action! {
 }
 
 action! {
+    /// Counts the snapshots that retention would delete if a policy kept other numbers of them. Omitted parameters have
+    /// the policy's current value.
+    reads DescribeEtcdRetentionChange in "etcd" {
+        access: Read on Instance("InstanceId"),
+        states: RECORDS,
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
+        request: DescribeEtcdRetentionChangeRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Name of the policy, 1 to 128 characters.
+            "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
+            /// Number of newest snapshots to keep, 0 to 1000. 0 stands for the current number.
+            "MaxBackupCount" max_backup_count: Option<u64> => range(0, 1000), example("3");
+            /// Number of hourly snapshots to keep, 0 to 1000.
+            "KeepHourly" keep_hourly: Option<u64> => range(0, 1000), example("24");
+            /// Number of daily snapshots to keep, 0 to 1000.
+            "KeepDaily" keep_daily: Option<u64> => range(0, 1000), example("7");
+            /// Number of weekly snapshots to keep, 0 to 1000.
+            "KeepWeekly" keep_weekly: Option<u64> => range(0, 1000), example("4");
+        }
+        response: DescribeEtcdRetentionChangeResponse {
+            /// Number of existing snapshots that the policy keeps now, and would no longer keep.
+            "DeletedCount" deleted_count: u64 => example("21");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotPolicyName":"test","MaxBackupCount":3}"#,
+        example_response: r#"{"Response":{"DeletedCount":21,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
     /// Changes which snapshots a policy keeps in addition to the newest MaxBackupCount, and how often it runs a restore
     /// test. Omitted parameters are not changed.
     changes ModifyEtcdSnapshotRetention in "etcd" {

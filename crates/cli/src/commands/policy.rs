@@ -1,10 +1,10 @@
 //! `cetcd backup-policy`: manages the backup schedules and the retention of an instance.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use cetcd_api::{
     actions::{
-        CreateEtcdSnapshotPolicyRequest, DeleteEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotPolicyRequest,
-        ModifyEtcdSnapshotRetentionRequest,
+        CreateEtcdSnapshotPolicyRequest, DeleteEtcdSnapshotPolicyRequest, DescribeEtcdRetentionChangeRequest,
+        ModifyEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotRetentionRequest,
     },
     structures::{EtcdBackupPolicy, EtcdBackupSettings},
 };
@@ -14,10 +14,11 @@ use clap::Subcommand;
 use crate::{
     Global,
     backups::backup_overview,
-    client::Client,
+    client::{Client, unless_refused},
+    confirm,
     declaration::{CalledElsewhere, Examples, InstanceName, Rare},
     duration,
-    output::{cells, inform},
+    output::{cells, count_with_noun, inform},
 };
 
 /// Manage backup schedules and retention
@@ -101,6 +102,7 @@ pub fn run(global: &Global, command: &Policies) -> Result<()> {
         }
         Policies::Modify(settings) => {
             let present = current_policy(client, settings)?;
+            confirm_deletions(client, settings, &present)?;
             client.call(&ModifyEtcdSnapshotPolicyRequest {
                 instance_id: settings.id.clone(),
                 snapshot_policy_name: settings.name.clone(),
@@ -133,6 +135,39 @@ fn current_policy(client: &Client, settings: &Settings) -> Result<EtcdBackupPoli
         )
     };
     Ok(policy.clone())
+}
+
+/// Reports how many snapshots a lower count deletes, and asks a person at a terminal.
+fn confirm_deletions(client: &Client, settings: &Settings, present: &EtcdBackupPolicy) -> Result<()> {
+    let counts = [
+        (settings.keep, present.max_backup_count),
+        (settings.keep_hourly, present.keep_hourly),
+        (settings.keep_daily, present.keep_daily),
+        (settings.keep_weekly, present.keep_weekly),
+    ];
+    if !counts.iter().any(|(wanted, current)| wanted.is_some_and(|wanted| wanted < *current)) {
+        return Ok(());
+    }
+
+    let request = DescribeEtcdRetentionChangeRequest {
+        instance_id: settings.id.clone(),
+        snapshot_policy_name: settings.name.clone(),
+        max_backup_count: settings.keep,
+        keep_hourly: settings.keep_hourly,
+        keep_daily: settings.keep_daily,
+        keep_weekly: settings.keep_weekly,
+    };
+    // A policy that lists its actions may allow the change, but not the count.
+    let deleted = unless_refused(client.call(&request))?.map(|reply| reply.deleted_count);
+    let ui = client.ui();
+    match deleted {
+        Some(0) => return Ok(()),
+        Some(count) => inform!(ui, "This change deletes {} of {}.", count_with_noun(count, "snapshot"), settings.id),
+        None => inform!(ui, "This change may delete snapshots of {}. They could not be counted.", settings.id),
+    }
+
+    ensure!(!confirm::is_interactive(client) || confirm::ask_yes_no(ui, "Continue? [y/N]"), "nothing was changed");
+    Ok(())
 }
 
 /// `interval` and `keep` apply if the options are omitted.

@@ -132,6 +132,26 @@ pub fn cold_surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&
     snapshots.iter().filter(|one| one.is_cold() && expired.contains(name(one)) && is_replaced(one)).collect()
 }
 
+/// The snapshots that retention keeps with the policies `before`, and deletes with the policies `after`.
+pub fn lost_by_change<'a>(
+    before: &[Policy],
+    after: &[Policy],
+    snapshots: &'a [Snapshot],
+    now: jiff::Timestamp,
+) -> Vec<&'a Snapshot> {
+    let deleted = |policies: &[Policy]| {
+        let mut all = surplus(policies, snapshots);
+        all.extend(cold_surplus(policies, snapshots));
+        all.retain(|one| super::only_copy::protection(one, snapshots, policies, now).is_none());
+        all
+    };
+
+    let already: BTreeSet<&str> = deleted(before).into_iter().map(name).collect();
+    let mut lost = deleted(after);
+    lost.retain(|one| !already.contains(name(one)));
+    lost
+}
+
 /// Whether `after` may delete a backup sooner than `before` would: one of its rules keeps fewer backups, or covers less time.
 /// A shorter interval counts, because new backups then replace the old ones faster.
 pub fn shortens_retention(before: &Policy, after: &Policy) -> bool {
@@ -221,6 +241,14 @@ mod tests {
     fn the_oldest_beyond_the_count_go_first() {
         let all: Vec<Snapshot> = (1..=5).map(|n| stored_snapshot("p", n * 100)).collect();
         assert_eq!(names(&surplus(&[policy("p", 100, 2)], &all)), ["p-100", "p-200", "p-300"]);
+    }
+
+    #[test]
+    fn a_lower_count_loses_only_what_was_kept_before() {
+        let all: Vec<Snapshot> = (1..=5).map(|n| stored_snapshot("p", n * 100)).collect();
+        let (four, two) = ([policy("p", 100, 4)], [policy("p", 100, 2)]);
+        assert_eq!(names(&lost_by_change(&four, &two, &all, at(600))), ["p-200", "p-300"]);
+        assert!(lost_by_change(&two, &four, &all, at(600)).is_empty());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use cetcd_api::{
     actions::{
         CreateEtcdSnapshotPolicy, CreateEtcdSnapshotPolicyRequest, CreateEtcdSnapshotPolicyResponse,
         DeleteEtcdSnapshotPolicy, DeleteEtcdSnapshotPolicyRequest, DeleteEtcdSnapshotPolicyResponse,
+        DescribeEtcdRetentionChange, DescribeEtcdRetentionChangeRequest, DescribeEtcdRetentionChangeResponse,
         DescribeEtcdSnapshotPolicies, DescribeEtcdSnapshotPoliciesRequest, DescribeEtcdSnapshotPoliciesResponse,
         ModifyEtcdSnapshotPolicy, ModifyEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotPolicyResponse,
         ModifyEtcdSnapshotRetention, ModifyEtcdSnapshotRetentionRequest, ModifyEtcdSnapshotRetentionResponse,
@@ -15,6 +16,7 @@ use cetcd_api::{
 use cetcd_core::{
     Instance, InstanceId,
     desired::{instance::BackupSettings, policy::Policy},
+    recorded::backup::Snapshot,
 };
 use cetcd_rules::backups::retention;
 use cetcd_store::{
@@ -132,6 +134,34 @@ impl Handler<ModifyEtcdSnapshotRetention> for Service {
         })
         .await?;
         Ok(ModifyEtcdSnapshotRetentionResponse {})
+    }
+}
+
+impl Handler<DescribeEtcdRetentionChange> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdRetentionChangeRequest,
+    ) -> Result<DescribeEtcdRetentionChangeResponse, Error> {
+        let instance = self.visible_instance(context, &request.instance_id)?;
+        let id = &instance.id;
+        let name = &request.snapshot_policy_name;
+        let before: Vec<Policy> = self.view.policies_of(id).iter().map(|policy| Policy::clone(policy)).collect();
+
+        let mut after = before.clone();
+        let policy = after.iter_mut().find(|policy| policy.name == *name).ok_or_else(|| not_found(id, name))?;
+        for (wanted, field) in [
+            (request.max_backup_count.filter(|count| *count > 0), &mut policy.settings.max_count),
+            (request.keep_hourly, &mut policy.tiers.hourly),
+            (request.keep_daily, &mut policy.tiers.daily),
+            (request.keep_weekly, &mut policy.tiers.weekly),
+        ] {
+            *field = wanted.and_then(|wanted| u32::try_from(wanted).ok()).unwrap_or(*field);
+        }
+
+        let snapshots: Vec<Snapshot> = self.view.snapshots_of(id).iter().map(|one| Snapshot::clone(one)).collect();
+        let lost = retention::lost_by_change(&before, &after, &snapshots, context.now);
+        Ok(DescribeEtcdRetentionChangeResponse { deleted_count: lost.len() as u64 })
     }
 }
 
