@@ -168,7 +168,7 @@ def test_contradictory_parameters_change_nothing(server, shop):
     for action, parameters, named in [
         ("SetEtcdKey", {}, "ModRevision"),
         ("SetEtcdKey", {"ModRevision": 0, "Unconditional": True}, "Unconditional"),
-        ("SetEtcdKey", {"ModRevision": 0, "TtlSeconds": 60}, "TtlSeconds"),
+        ("SetEtcdKey", {"ModRevision": 2, "TtlSeconds": 60}, "TtlSeconds"),
         ("SetEtcdKey", {"ModRevision": 0, "OtherKeys": [other]}, "OtherKeys"),
         ("SetEtcdKey", {"Unconditional": True, "OtherKeys": [other]}, "OtherKeys"),
         ("DeleteEtcdKey", {"Unconditional": False}, "ModRevision"),

@@ -29,6 +29,15 @@ pub enum Edit {
         /// The seconds of a new lease for the key.
         ttl: Option<i64>,
     },
+    /// Creates a key with a new lease, unless the key exists.
+    CreateLeased {
+        /// The key.
+        key: Vec<u8>,
+        /// The value.
+        value: Vec<u8>,
+        /// The seconds of the lease.
+        ttl: i64,
+    },
     /// Deletes keys unconditionally.
     Delete {
         /// The key.
@@ -73,7 +82,10 @@ impl Edit {
     pub fn keys(&self) -> Vec<&[u8]> {
         match self {
             Self::Swap(swaps) => swaps.iter().map(|swap| swap.key.as_slice()).collect(),
-            Self::DeletePrefix { prefix: key, .. } | Self::Put { key, .. } | Self::Delete { key, .. } => {
+            Self::DeletePrefix { prefix: key, .. }
+            | Self::Put { key, .. }
+            | Self::CreateLeased { key, .. }
+            | Self::Delete { key, .. } => {
                 vec![key.as_slice()]
             }
             Self::Revoke(_) => Vec::new(),
@@ -118,6 +130,7 @@ impl Session {
             Edit::Swap(swaps) => self.compare_and_swap(swaps).await,
             Edit::DeletePrefix { prefix, revision } => self.delete_prefix(prefix, *revision).await,
             Edit::Put { key, value, ttl } => self.put_key(key, value, *ttl).await.map(Some),
+            Edit::CreateLeased { key, value, ttl } => self.create_leased_key(key, value, *ttl).await,
             Edit::Delete { key, is_prefix } => self.delete_keys(key, *is_prefix).await.map(Some),
             Edit::Revoke(lease) => self.revoke(*lease).await.map(Some),
         }
@@ -174,6 +187,21 @@ impl Session {
         let send = || async { self.client.kv_client().put(key, value, options.clone()).await };
         let response = self.call(WRITE_TIMEOUT, send).await?;
         Ok(EditOutcome { lease, ..EditOutcome::from_header(response.header()) })
+    }
+
+    async fn create_leased_key(&self, key: &[u8], value: &[u8], ttl: i64) -> Result<Option<EditOutcome>> {
+        let grant = || async { self.client.lease_client().grant(ttl, None).await };
+        let granted = self.call(WRITE_TIMEOUT, grant).await?;
+        let lease = (granted.id(), granted.ttl());
+
+        let is_absent = Compare::mod_revision(key, CompareOp::Equal, 0);
+        let put = TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease.0)));
+        let created = self.transact(Txn::new().when([is_absent]).and_then([put])).await?;
+        if created.is_none() {
+            // The lease has no key. If this fails, it expires by itself.
+            let _ = self.revoke(lease.0).await;
+        }
+        Ok(created.map(|outcome| EditOutcome { lease: Some(lease), ..outcome }))
     }
 
     async fn delete_keys(&self, key: &[u8], is_prefix: bool) -> Result<EditOutcome> {

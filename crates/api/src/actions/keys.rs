@@ -91,7 +91,8 @@ action! {
             /// Writes the key whatever its state, and detaches it from its lease, as `etcdctl put` does. Cannot be combined
             /// with ModRevision. Default: false.
             "Unconditional" unconditional: Option<bool> => example("false");
-            /// Attaches the key to a new lease of 1 to 9,000,000,000 seconds. Requires Unconditional.
+            /// Attaches the key to a new lease of 1 to 9,000,000,000 seconds. Requires Unconditional, or a ModRevision of 0
+            /// without OtherKeys.
             "TtlSeconds" ttl_seconds: Option<u64> => range(1, 9_000_000_000), example("60");
             /// Up to 63 other keys to write in the same transaction. If any key has changed, none is written. Cannot be
             /// combined with Unconditional.

@@ -95,8 +95,15 @@ fn edit_from_set_request(request: &SetEtcdKeyRequest) -> Result<Edit, Error> {
         }
         return Ok(Edit::Put { key, value, ttl: request.ttl_seconds.map(u64::cast_signed) });
     };
-    if request.ttl_seconds.is_some() {
-        return Err(invalid_parameter("TtlSeconds", text!("needs `Unconditional`", "须与 `Unconditional` 同时使用")));
+    if let Some(ttl) = request.ttl_seconds {
+        if mod_revision > 0 || !others.is_empty() {
+            let needs = text!(
+                "needs `Unconditional`, or a `ModRevision` of 0 without `OtherKeys`",
+                "须与 `Unconditional` 同时使用，或在 `ModRevision` 为 0 且没有 `OtherKeys` 时使用"
+            );
+            return Err(invalid_parameter("TtlSeconds", needs));
+        }
+        return Ok(Edit::CreateLeased { key, value, ttl: ttl.cast_signed() });
     }
 
     let mut swaps = vec![CompareAndSwap { key, value: Some(value), mod_revision }];
@@ -142,7 +149,9 @@ fn footprint(edit: &Edit, edited: &EditOutcome) -> Option<Footprint> {
             }
             _ => Some(callers::prefix_footprint(&edit.keys(), true)),
         },
-        Edit::Put { key, value, .. } => Some(callers::key_footprint(key, Some(value.as_slice()))),
+        Edit::Put { key, value, .. } | Edit::CreateLeased { key, value, .. } => {
+            Some(callers::key_footprint(key, Some(value.as_slice())))
+        }
         Edit::Delete { key, is_prefix: false } => has_deleted.then(|| callers::key_footprint(key, None)),
         Edit::Delete { .. } | Edit::DeletePrefix { .. } => {
             has_deleted.then(|| callers::prefix_footprint(&edit.keys(), false))
@@ -189,6 +198,7 @@ impl Service {
             Edit::Put { .. } | Edit::Delete { .. } => {
                 self.mod_revision(instance, &edit.probe_range()).await.map(|_| true)
             }
+            Edit::CreateLeased { .. } => Ok(self.mod_revision(instance, &edit.probe_range()).await? == 0),
             Edit::Revoke(_) => Ok(true),
         }
     }
