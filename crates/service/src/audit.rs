@@ -9,6 +9,7 @@ mod budget;
 mod chain;
 mod file;
 mod inbox;
+mod keys;
 mod log;
 mod notice;
 mod pending;

@@ -56,6 +56,13 @@ action! {
             /// Returns only requests made by this user. Specify the User, UserName, Actor, ActorId or ActorName of
             /// its records, or a Caller from history.
             "User" user: Option<String> => length(0, 1024), example("100000000011");
+            /// Returns only requests about an instance whose present name contains this text, in any case.
+            "InstanceName" instance_name: Option<String> => length(0, 60), example("orders");
+            /// Returns only requests whose action contains this text, in any case.
+            "ActionName" action_name: Option<String> => length(0, 64), example("DeleteEtcdKey");
+            /// Returns only requests that name a key or prefix which contains this text, or a prefix that covers it.
+            /// Withheld records never match.
+            "KeyContains" key_contains: Option<String> => length(0, 1024), key_name(), example("/config/a");
             /// Leaves out reads, dry runs and sign-ins. Refused changes are included. Default: false.
             "OnlyChanges" only_changes: Option<bool> => example("false");
             /// Returns only requests made before this time (RFC 3339). To get the next page, pass the Next value of the
@@ -73,6 +80,6 @@ action! {
             "Dropped" dropped: Option<Vec<EtcdAuditDropped>>;
         }
         example_request: r#"{"Limit":10}"#,
-        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"100000000001","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78","UserName":"root","InstanceId":"etcd-abcd1234","DryRun":false,"Actor":null,"ActorId":null,"Truncated":false,"Withheld":false,"ActorName":null,"InstanceName":"orders"}],"Next":null,"Dropped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"100000000001","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78","UserName":"root","InstanceId":"etcd-abcd1234","DryRun":false,"Actor":null,"ActorId":null,"Truncated":false,"Withheld":false,"ActorName":null,"InstanceName":"orders","KeyName":null,"KeyIsPrefix":null}],"Next":null,"Dropped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

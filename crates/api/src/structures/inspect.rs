@@ -93,7 +93,8 @@ structure! {
         "Action" action: String => example("DeleteEtcdInstance");
         /// OK, or the error code. Unknown if the request was interrupted, so that it may have taken effect.
         "Outcome" outcome: String => example("OK");
-        /// The error message, if the request was refused.
+        /// The error message, if the request was refused. It is in the language of this request, except in the records of
+        /// earlier releases.
         "Message" message: Option<String> => example("error");
         /// Numeric ID of the user who made the request, `role ID:session` for a role, or `uid:N` for a command on the
         /// server.
@@ -135,6 +136,11 @@ structure! {
         "ActorName" actor_name: Option<String> => example("alice@example.com");
         /// The present name of the instance. Null if the caller may not list it, or if it was deleted and has no backups.
         "InstanceName" instance_name: Option<String> => example("orders");
+        /// The first key or prefix that the request names. A byte that is not visible text is written as `\xNN`, and a
+        /// backslash as `\\`. Null if there is none, or if it is withheld.
+        "KeyName" key_name: Option<String> => example("/config/a");
+        /// Whether KeyName is known to be a prefix. Null without KeyName.
+        "KeyIsPrefix" key_is_prefix: Option<bool> => example("false");
     }
 }
 

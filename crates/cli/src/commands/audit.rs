@@ -43,6 +43,12 @@ pub enum Audit {
         /// Show only requests made by the user with this name, address or numeric ID, also through a role
         #[arg(long)]
         user: Option<String>,
+        /// Show only requests whose action contains this text, such as DeleteEtcdKey
+        #[arg(long, value_name = "TEXT")]
+        action: Option<String>,
+        /// Show only requests about a key that contains this text, or about a prefix that covers it
+        #[arg(long, value_name = "TEXT")]
+        key: Option<String>,
         /// Show only changes and refused changes, without reads, dry runs and sign-ins
         #[arg(long)]
         changes: bool,
@@ -63,10 +69,13 @@ pub enum Audit {
 /// Runs a subcommand. `verify` fails if the log is not intact.
 pub fn run(global: &Global, command: &Audit) -> Result<()> {
     match command {
-        Audit::List { instance, user, changes, before, since, limit } => {
+        Audit::List { instance, user, action, key, changes, before, since, limit } => {
             let request = DescribeEtcdAuditLogRequest {
                 instance_id: instance.clone(),
                 user: user.clone(),
+                instance_name: None,
+                action_name: action.clone(),
+                key_contains: key.clone(),
                 only_changes: changes.then_some(true),
                 // Text that is not a time may be a page cursor.
                 before: before.clone().map(|text| crate::moment::rfc3339_or_original(&global.ui, text)),

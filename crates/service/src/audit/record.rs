@@ -67,6 +67,9 @@ pub struct Record {
     pub(crate) outcome: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
+    /// The message in Chinese.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) message_zh: Option<String>,
     pub(crate) milliseconds: u64,
     /// Present only in the log's records about itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -198,6 +201,7 @@ impl Record {
             dry_run: outcome.is_dry_run,
             outcome: failure.map_or(OK, |error| error.code().as_str()).to_owned(),
             message: failure.map(|error| truncate_with_ellipsis(error.message(Language::En), MAX_TEXT_CHARS)),
+            message_zh: failure.map(|error| truncate_with_ellipsis(error.message(Language::Zh), MAX_TEXT_CHARS)),
             milliseconds: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
             ..Self::for_attempt(context, Caller { actor, name: caller.name }, action)
         };
