@@ -1,7 +1,7 @@
 //! The policies that every account has, made from the class that each action declares.
 
 use cetcd_api::{
-    Action, ActionInfo, Class, Effect, Product,
+    Action, ActionInfo, Class, Effect, Product, Text,
     actions::{DescribeEtcdKeys, DescribeEtcdLeases},
 };
 use serde_json::json;
@@ -29,8 +29,8 @@ pub struct Preset {
     pub id: u64,
     /// Its name.
     pub name: &'static str,
-    /// What it is for, in English.
-    pub description: &'static str,
+    /// Its purpose.
+    pub description: Text<&'static str>,
     /// Its document, as JSON.
     pub document: String,
 }
@@ -50,31 +50,43 @@ pub fn presets() -> Vec<Preset> {
         Preset {
             id: ADMINISTRATOR_PRESET_ID,
             name: "AdministratorAccess",
-            description: "Full access, including the account's users and policies.",
+            description: Text::new(
+                "Full access, including the account's users and policies.",
+                "完全访问权限，包括管理账号的用户和策略。",
+            ),
             document: allow(vec!["*".to_owned()]),
         },
         Preset {
             id: 101,
             name: "QcloudCetcdFullAccess",
-            description: "Full access to etcd instances.",
+            description: Text::new("Full access to etcd instances.", "对 etcd 实例的完全访问权限。"),
             document: allow(vec!["cetcd:*".to_owned()]),
         },
         Preset {
             id: 102,
             name: "QcloudCetcdReadOnlyAccess",
-            description: "Read-only access to etcd instances and their status. No access to credentials or stored keys.",
+            description: Text::new(
+                "Read-only access to etcd instances and their status. No access to credentials or stored keys.",
+                "只读访问 etcd 实例及其状态，不能访问凭证和存储的键。",
+            ),
             document: of(|info| info.class == Class::Read),
         },
         Preset {
             id: 103,
             name: "QcloudCetcdOperatorAccess",
-            description: "View and change etcd instances. No access to data or credentials, and no deletion of instances or backups.",
+            description: Text::new(
+                "View and change etcd instances. No access to data or credentials, and no deletion of instances or backups.",
+                "查看和变更 etcd 实例，不能访问数据和凭证，也不能删除实例或备份。",
+            ),
             document: of(|info| matches!(info.class, Class::Read | Class::Write)),
         },
         Preset {
             id: KEY_READER_PRESET_ID,
             name: KEY_READER_PRESET_NAME,
-            description: "Read-only access to etcd instances, their keys and their history. No access to credentials.",
+            description: Text::new(
+                "Read-only access to etcd instances, their keys and their history. No access to credentials.",
+                "只读访问 etcd 实例及其键和历史，不能访问凭证。",
+            ),
             document: of(|info| info.class == Class::Read || reads_keys(info)),
         },
     ]

@@ -27,6 +27,19 @@ const MAX_SAMPLES_BEFORE_REPORT: u32 = 6;
 /// How long the alert fires if the keys do not return.
 const ALERT_DURATION: SignedDuration = SignedDuration::from_hours(1);
 
+/// The least by which a restore raises the revision.
+const REVISION_BUMP: i64 = 1_000_000_000;
+
+/// Removes the bump's record from a member's count of keys. `restored_revision` is the revision at the last restore.
+///
+/// `etcdutl` raises the revision by writing a record with an empty name. No client can read or delete it, but etcd's gauge
+/// counts it from then on. Further restores reuse that name.
+pub(crate) fn discount_bump_record(reading: &mut Reading, restored_revision: i64) {
+    if let Some(keys) = reading.value(KEYS_METRIC).filter(|_| restored_revision >= REVISION_BUMP) {
+        reading.insert(KEYS_METRIC, (keys - 1.0).max(0.0));
+    }
+}
+
 /// One member's count.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Count {
@@ -176,6 +189,16 @@ mod tests {
         let found = of_one_member([1000, 1000, 900, 700, 400, 400, 400, 400]);
         assert_eq!(found, [KeyDrop { at: at(5), since: at(1), from: 1000, to: 400, has_recovered: false }]);
         assert!(found[0].is_alarming(at(300)) && !found[0].is_alarming(at(400)));
+    }
+
+    #[test]
+    fn only_a_bumped_cluster_counts_one_key_fewer() {
+        for (restored_revision, keys) in [(0, 5), (70, 5), (REVISION_BUMP + 70, 4)] {
+            let mut reading = Reading::default();
+            reading.insert(KEYS_METRIC, 5.0);
+            discount_bump_record(&mut reading, restored_revision);
+            assert_eq!(Count::from_reading(&reading).map(|count| count.keys), Some(keys));
+        }
     }
 
     #[test]

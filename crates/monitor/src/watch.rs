@@ -35,7 +35,7 @@ use crate::{
     Disk, Disks, external,
     history::{History, Series, downsample, points},
     judge::{DiskProblems, has_recent_sample, update_disk_conditions, update_metric_conditions},
-    key_count::{Count, KeyCounts, KeyDrop},
+    key_count::{Count, KeyCounts, KeyDrop, discount_bump_record},
     leases::{self, Baseline},
     links,
     metric::Metric,
@@ -303,7 +303,8 @@ impl Monitor {
             let page = Box::pin(external::read(&self.clusters, instance, status, ordinal)).await;
             page.map(|(ordinal, text)| (ordinal, Reading::parse(&text)))
         };
-        let Some((ordinal, reading)) = read else { return };
+        let Some((ordinal, mut reading)) = read else { return };
+        discount_bump_record(&mut reading, status.revision);
         let now = self.clock.now();
         let mut watched = self.lock_instances();
         let watched = watched.entry(instance.id.clone()).or_default();

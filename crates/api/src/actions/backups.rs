@@ -83,7 +83,7 @@ action! {
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"Limit":20}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Name":"orders","LastBackupAt":"2026-11-23T10:00:00Z","Restore":{"SnapshotName":null,"Timeline":null,"Index":null,"AcceptLoss":false,"InPlace":false,"SkipBackup":false,"NewName":null},"KeptUntil":"2026-11-30T10:00:00Z","QuarantinedIn":null,"QuarantineMsg":""}],"TotalCount":1,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Name":"orders","LastBackupAt":"2026-11-23T10:00:00Z","Restore":{"SnapshotName":null,"Timeline":null,"Index":null,"AcceptLoss":false,"InPlace":false,"SkipBackup":false,"NewName":null},"KeptUntil":"2026-11-30T10:00:00Z","QuarantinedIn":null,"QuarantineMsg":"","DeletedAt":"2026-11-23T10:00:05Z"}],"TotalCount":1,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -51,9 +51,11 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The endpoints that were stored although they failed the health check, each with its error.
             "FailedEndpoints" failed_endpoints: Option<Vec<String>> => example("[\"https://192.0.2.2:2379: Connection refused\"]");
+            /// Warnings in the language of the request, such as that another instance has the same cluster.
+            "Warnings" warnings: Option<Vec<String>>;
         }
         example_request: r#"{"Name":"legacy","Endpoints":["https://192.0.2.1:2379"],"CaCert":"-----BEGIN CERTIFICATE-----","User":"root","Password":"correct horse"}"#,
-        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","FailedEndpoints":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","FailedEndpoints":[],"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

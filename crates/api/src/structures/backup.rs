@@ -111,6 +111,8 @@ structure! {
         "QuarantinedIn" quarantined_in: Option<String> => example("/var/lib/cetcd/runtime/aside/etcd-abcd1234/20261123T100000Z-0");
         /// Why it is quarantined. Empty without QuarantinedIn.
         "QuarantineMsg" quarantine_msg: String => example("no member serves, so the final snapshot cannot be taken");
+        /// When its deletion finished, RFC 3339 in UTC. Null once the task of the deletion has expired.
+        "DeletedAt" deleted_at: Option<String> => example("2026-11-23T10:00:05Z");
     }
 }
 

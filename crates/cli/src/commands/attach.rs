@@ -168,6 +168,9 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
     crate::confirm::check_name_reuse(client, &attach.name, None, || client.check_with_dry_run(&request))?;
     let reply = client.call(&request)?;
     warn_about_endpoints(ui, reply.failed_endpoints.as_deref());
+    for warning in reply.warnings.iter().flatten() {
+        inform!(ui, "warning: {}", one_line(warning));
+    }
     let id = &reply.instance_id;
     // The instance exists, so a failed lookup must not make a script attach the cluster again.
     let _ = poll_until(client, WaitLimit::new(FIRST_CHECK_TIMEOUT), |_| {

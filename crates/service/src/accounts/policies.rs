@@ -51,7 +51,7 @@ pub struct PolicyInfo {
 impl From<&Preset> for PolicyInfo {
     fn from(preset: &Preset) -> Self {
         let Preset { id, name, description, document } = preset.clone();
-        Self { id, name: name.to_owned(), description: description.to_owned(), document, written: None }
+        Self { id, name: name.to_owned(), description: description.en.to_owned(), document, written: None }
     }
 }
 
@@ -63,6 +63,15 @@ impl From<PolicyRecord> for PolicyInfo {
 }
 
 impl PolicyInfo {
+    /// Translates the description of a preset.
+    #[must_use]
+    pub fn in_language(mut self, language: cetcd_api::Language) -> Self {
+        if let Some((preset, _)) = PRESETS.get(&self.id) {
+            language.select(preset.description).clone_into(&mut self.description);
+        }
+        self
+    }
+
     /// CAM's name for the policy type: `User` for a custom policy, `QCS` for a preset.
     pub fn kind(&self) -> &'static str {
         if self.written.is_some() { "User" } else { "QCS" }

@@ -94,6 +94,7 @@ impl Handler<GetPolicy> for Service {
     async fn handle(&self, context: &Context, request: GetPolicyRequest) -> Result<GetPolicyResponse, Error> {
         let policy =
             policies::get(self.account_store(), &context.account, request.policy_id).await.map_err(to_api_error)?;
+        let policy = policy.in_language(context.language);
         let ([add_time, update_time], kind) = (created_and_updated_times(&policy), policy_type_code(&policy));
         Ok(GetPolicyResponse {
             policy_name: policy.name,
@@ -124,6 +125,7 @@ impl Handler<ListPolicies> for Service {
         }
         let (total_num, page) = paginate(all, request.page, request.rp);
         let shown = |policy: PolicyInfo| {
+            let policy = policy.in_language(context.language);
             let ([add_time, update_time], kind) = (created_and_updated_times(&policy), policy_type_code(&policy));
             StrategyInfo {
                 policy_id: policy.id,

@@ -13,6 +13,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
+    desired::task::TaskKind,
     recorded::{
         backup::{Snapshot, SnapshotState},
         lineage::ancestry::Ancestry,
@@ -43,7 +44,11 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
             let data = self.view.kept_data(&id);
             let name = self.view.last_outline(&id).map(|outline| outline.name);
             let expiries = snapshots.iter().filter_map(|snapshot| snapshot.expires_at);
+            let tasks = self.view.tasks_of_instance(&id);
+            let deletion =
+                tasks.iter().find(|task| matches!(task.kind, TaskKind::DeleteInstance | TaskKind::ReleaseInstance));
             Some(EtcdDeletedInstance {
+                deleted_at: deletion.map(|task| lookup::format_api_time(task.updated_at)),
                 name: name.or_else(|| data.as_ref().map(|data| data.instance.spec.meta.name.clone())),
                 kept_until: expiries
                     .chain(data.as_ref().map(|data| data.expires_at))

@@ -7,7 +7,7 @@ use cetcd_api::{
         DescribeEtcdAttachmentRequest, DescribeEtcdAttachmentResponse, DisarmEtcdAlarm, DisarmEtcdAlarmRequest,
         DisarmEtcdAlarmResponse, ModifyEtcdAttachment, ModifyEtcdAttachmentRequest, ModifyEtcdAttachmentResponse,
     },
-    refusal,
+    refusal, text,
     values::AlarmType,
 };
 use cetcd_core::{
@@ -38,6 +38,21 @@ fn require_attachment<'a>(instance: &'a Instance, action: &str) -> Result<&'a At
 }
 
 impl Service {
+    /// Warns of the caller's instances with the same cluster ID. This is no refusal, because separate clusters with the
+    /// same peer URLs and token have the same ID too.
+    fn duplicate_warnings(&self, context: &Context, attachment: &Attachment) -> Vec<String> {
+        let mut others = self.visible_instances(context);
+        others.retain(|other| other.spec.attachment().is_some_and(|known| known.cluster_id == attachment.cluster_id));
+
+        let warn = |id: &InstanceId| {
+            context.language.select(text!(
+                "the instance `{id}` is already attached to a cluster with the same cluster ID. If it is the same cluster, both instances back it up and send its alerts, so detach one of them",
+                "实例 `{id}` 已接入集群 ID 相同的集群。如果是同一个集群，两个实例都会对它备份并发送告警，请解除其中一个的接入"
+            ))
+        };
+        others.iter().map(|other| warn(&other.id)).collect()
+    }
+
     /// Records a snapshot for the backup controller to take. Retention never deletes it.
     pub(crate) fn snapshot_request_op(&self, context: &Context, instance: &Instance, name: String) -> Op {
         let object = Snapshot::generate_object_id(self.entropy.as_ref());
@@ -66,6 +81,7 @@ impl Handler<AttachEtcdCluster> for Service {
         let given = ConnectionParams { endpoints, ca_cert, cert, key, user, password };
         let CheckedAttachment { attachment, secrets, version, failed } =
             self.check_attachment(context, given, None).await?;
+        let warnings = self.duplicate_warnings(context, &attachment);
         let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
         spec.meta.allowed_keys = allowed_keys;
@@ -94,6 +110,7 @@ impl Handler<AttachEtcdCluster> for Service {
         Ok(AttachEtcdClusterResponse {
             instance_id: attached.await?.ok_or_else(creation_conflict_error)?.into(),
             failed_endpoints: Some(failed),
+            warnings: Some(warnings),
         })
     }
 }
