@@ -18,7 +18,7 @@ use crate::{
     confirm,
     declaration::{CalledElsewhere, Examples, InstanceName, Rare},
     duration,
-    output::{cells, count_with_noun, inform},
+    output::{cells, inform, terminal::count_with_noun},
 };
 
 /// Manage backup schedules and retention
