@@ -199,9 +199,11 @@ const audit = createRoute({
   getParentRoute: () => shell,
   path: '/audit',
   component: AuditPage,
-  validateSearch: (search): { instance?: string; user?: string; changes?: boolean } => ({
+  validateSearch: (search): { instance?: string; user?: string; action?: string; key?: string; changes?: boolean } => ({
     instance: textOf(search['instance']),
     user: textOf(search['user']),
+    action: textOf(search['action']),
+    key: textOf(search['key']),
     // Only changes are listed unless this is false.
     changes: String(search['changes']) === 'false' ? false : undefined,
   }),

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { compareVersions } from '../src/api/versions'
 import { EMPTY, isAdvanced, toRequest } from '../src/pages/create/request'
-import { byZone, isSpread, quorum, responding } from '../src/pages/instance/quorum'
+import { byZone, isSpread, shownStatus } from '../src/pages/instance/quorum'
 import { lacksGrafana, NEW, toMonitorSettings, UNWATCHED } from '../src/pages/prometheus'
 import { matches } from '../src/pages/match'
 import { bytes, interval } from '../src/pages/snapshots/backups'
@@ -76,16 +76,18 @@ test('an instance that nobody is to watch any more is taken from its Prometheus'
   expect(toMonitorSettings(UNWATCHED, 's')).toEqual({ ExistedPrometheusInstanceId: '' })
 })
 
-test('members are grouped by zone, and a quorum is more than half', () => {
+test('members are grouped by zone', () => {
   const member = (Name: string, Zone: string) => ({ Name, Zone, Version: '', Status: 'Running' })
   const zones = byZone([member('a', 'z2'), member('b', 'z1'), member('c', 'z2')])
   expect(zones.map(([zone, members]) => [zone, members.length])).toEqual([['z1', 1], ['z2', 2]])
-  expect([1, 2, 3, 5].map(quorum)).toEqual([1, 2, 2, 3])
 })
 
-test('the survivor of a lost quorum counts as up', () => {
-  const members = ['Unhealthy', 'Unhealthy', 'Stopped'].map((Status, n) => ({ Name: `m${n}`, Zone: '', Version: '', Status }))
-  expect(responding(members, new Map([['m0', { Role: 'Voter' }], ['m1', { Role: null }]]))).toBe(1)
+test('a member is unhealthy during a resize only if the health report has a fault', () => {
+  const member = { Name: 'm1', Zone: '', Version: '', Status: 'Unhealthy' }
+  const shown = (Holds: boolean, Planned: boolean) =>
+    shownStatus(member, undefined, { conditions: [{ Type: 'MembersHealthy', Holds, Planned }], isGrowing: true })
+  expect([shown(true, false), shown(false, true), shown(false, false)]).toEqual(['Joining', 'Joining', 'Unhealthy'])
+  expect(shownStatus(member, undefined, { conditions: undefined, isGrowing: true })).toBe('Unhealthy')
 })
 
 test('zones are shown only for members in several zones and on several hosts', () => {

@@ -29,11 +29,10 @@ describe('code for a cluster', () => {
     }
   })
 
-  test('signs in by the JSON gateway, which refuses certificates that name a user', () => {
+  test('avoids the JSON gateway with a certificate, which it refuses once authentication is on', () => {
     const python = (clientAuth: string) => snippetsFor(endpoint, clientAuth).find((snippet) => snippet.name === 'Python')!.code
-    expect(python('certificate')).toContain('auth/authenticate')
-    expect(python('certificate')).toContain('cetcd credentials issue')
-    expect(python('password')).not.toContain('cetcd credentials issue')
+    expect(python('certificate')).not.toContain('etcd3gw')
+    expect(python('password')).toContain('auth/authenticate')
   })
 
   test('a shell reads the endpoint as one unchanged word', () => {
@@ -44,8 +43,11 @@ describe('code for a cluster', () => {
   })
 
   test('takes IPv6 addresses apart', () => {
-    const python = snippetsFor('https://[2001:db8::1]:2379').find((snippet) => snippet.name === 'Python')!
-    expect(python.code).toContain('host="2001:db8::1", port=2379, protocol="https"')
+    const python = (clientAuth: string) =>
+      snippetsFor('https://[2001:db8::1]:2379', clientAuth).find((snippet) => snippet.name === 'Python')!.code
+    expect(python('password')).toContain('host="2001:db8::1", port=2379, protocol="https"')
+    // This client joins the host and the port without adding brackets.
+    expect(python('certificate')).toContain('host="[2001:db8::1]", port=2379')
   })
 })
 

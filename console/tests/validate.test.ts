@@ -61,19 +61,8 @@ describe('each kind of problem is found where it is', () => {
   ])('%j', (change, problems) => expect(wrong(change)).toEqual(problems))
 })
 
-describe('formats are those of the server', () => {
-  test.each(['a..b', '-a.example', '*.*.example', 'a_b', 'a,'])('%s is no list of domains', (text) =>
-    expect(settings({ Domains: text })).toEqual(['Settings.Domains domains']),
-  )
-  test.each(['256.0.0.1', '1.2.3', '2001:db8:::1', 'host', '1.2.3.4,'])('%s is no list of addresses', (text) =>
-    expect(settings({ IPs: text })).toEqual(['Settings.IPs addresses']),
-  )
-  test.each(['0', '0s', 'h', '5x', '-1', '1h 5m'])('%s is no retention', (text) =>
-    expect(settings({ Retention: text })).toEqual(['Settings.Retention retention']),
-  )
-  test.each(['1', '10000', '5m', '2h', '1h30m10s', '90s'])('%s is a retention', (text) =>
-    expect(settings({ Retention: text })).toEqual([]),
-  )
+test('the syntax of a text is left to the server', () => {
+  expect(settings({ Retention: 'auto', Domains: 'a..b', IPs: 'host' })).toEqual([])
 })
 
 test.each([

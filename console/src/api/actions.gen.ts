@@ -623,6 +623,9 @@ export interface DescribeEtcdAttachmentResponse {
 }
 
 export interface DescribeEtcdAuditLogRequest {
+  InstanceName?: string | null
+  ActionName?: string | null
+  KeyContains?: string | null
   InstanceId?: string | null
   User?: string | null
   OnlyChanges?: boolean | null
@@ -1072,6 +1075,20 @@ export type DescribeEtcdRegionsRequest = Record<string, never>
 
 export interface DescribeEtcdRegionsResponse {
   Regions?: RegionInstance[] | null
+  RequestId: string
+}
+
+export interface DescribeEtcdRetentionChangeRequest {
+  InstanceId: string
+  SnapshotPolicyName: string
+  MaxBackupCount?: number | null
+  KeepHourly?: number | null
+  KeepDaily?: number | null
+  KeepWeekly?: number | null
+}
+
+export interface DescribeEtcdRetentionChangeResponse {
+  DeletedCount: number
   RequestId: string
 }
 
@@ -2309,6 +2326,7 @@ export interface Actions {
   DescribeEtcdQuota: { request: DescribeEtcdQuotaRequest; response: DescribeEtcdQuotaResponse }
   DescribeEtcdRecovery: { request: DescribeEtcdRecoveryRequest; response: DescribeEtcdRecoveryResponse }
   DescribeEtcdRegions: { request: DescribeEtcdRegionsRequest; response: DescribeEtcdRegionsResponse }
+  DescribeEtcdRetentionChange: { request: DescribeEtcdRetentionChangeRequest; response: DescribeEtcdRetentionChangeResponse }
   DescribeEtcdRoles: { request: DescribeEtcdRolesRequest; response: DescribeEtcdRolesResponse }
   DescribeEtcdSilences: { request: DescribeEtcdSilencesRequest; response: DescribeEtcdSilencesResponse }
   DescribeEtcdSlowRequests: { request: DescribeEtcdSlowRequestsRequest; response: DescribeEtcdSlowRequestsResponse }

@@ -30,7 +30,7 @@ export class NameTaken extends Error {
 
 /** Returns the refusal of a name that any of `instances` has. */
 export function nameConflict(instances: Etcd[], name: string): NameTaken | undefined {
-  const ids = instances.filter(({ Name }) => Name === name).map(({ InstanceId }) => InstanceId)
+  const ids = instances.filter(({ Name }) => Name.trim() === name.trim()).map(({ InstanceId }) => InstanceId)
   return ids.length > 0 ? new NameTaken(name, ids) : undefined
 }
 

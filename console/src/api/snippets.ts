@@ -95,25 +95,37 @@ ${when(ca, '\t\tTLS:         tls,\n')}${login}	})
 `
 }
 
-/** Uses etcd's JSON gateway, because etcd3gw is the Python client that is still maintained. */
-function python(endpoint: string, { ca, certificate, password }: Needs): string {
+/** Uses gRPC, because with authentication on, etcd's JSON gateway refuses a certificate that names a user. */
+function pythonWithCertificate(endpoint: string): string {
   const url = new URL(endpoint)
-  const pair = when(certificate, `, cert_cert="${FILES.cert}", cert_key="${FILES.key}"`)
-  const files = when(ca, `,\n    ca_cert="${FILES.ca}"${pair}`)
+  return `# pip install etcd-sdk-python protobuf
+import pyetcd
+
+client = pyetcd.client(
+    host="${url.hostname}", port=${port(url)}, timeout=5,
+    ca_cert="${FILES.ca}", cert_cert="${FILES.cert}", cert_key="${FILES.key}",
+)
+client.put("hello", "world")
+print(client.get("hello")[0].decode())
+`
+}
+
+/** Uses etcd's JSON gateway. */
+function python(endpoint: string, { ca, certificate, password }: Needs): string {
+  if (certificate) return pythonWithCertificate(endpoint)
+  const url = new URL(endpoint)
+  const files = when(ca, `,\n    ca_cert="${FILES.ca}"`)
   const login = `login = {"name": "root", "password": os.environ["${PASSWORD_VARIABLE}"]}
 response = client.post(client.get_url("auth/authenticate"), json=login)
 client.session.headers["Authorization"] = response["token"]
 `
-  const optionalLogin = `# If authentication is on, uncomment the three lines below to get a token.
-# Use the certificate files from \`cetcd credentials issue\`, run without --user.
-${login.replace(/^(?=.)/gm, '# ')}`
   return `# pip install etcd3gw
-${when(password || certificate, 'import os\n\n')}from etcd3gw.client import Etcd3Client
+${when(password, 'import os\n\n')}from etcd3gw.client import Etcd3Client
 
 client = Etcd3Client(
     host="${host(url)}", port=${port(url)}, protocol="${url.protocol.replace(':', '')}"${files},
 )
-${when(ca, 'client.session.trust_env = False  # Otherwise REQUESTS_CA_BUNDLE replaces the CA.\n')}${when(password, login)}${when(certificate, optionalLogin)}client.put("hello", "world")
+${when(ca, 'client.session.trust_env = False  # Otherwise REQUESTS_CA_BUNDLE replaces the CA.\n')}${when(password, login)}client.put("hello", "world")
 print(client.get("hello")[0].decode())
 `
 }

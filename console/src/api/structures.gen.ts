@@ -104,6 +104,8 @@ export interface EtcdAuditDropped {
 }
 
 export interface EtcdAuditRecord {
+  KeyName?: string | null
+  KeyIsPrefix?: boolean | null
   Time: string
   Action: string
   Outcome: string
@@ -261,6 +263,7 @@ export interface EtcdDeletedInstance {
   KeptUntil?: string | null
   QuarantinedIn?: string | null
   QuarantineMsg: string
+  DeletedAt?: string | null
 }
 
 export interface EtcdEvent {

@@ -1,4 +1,5 @@
 // Checks a request by the API's schema before it is sent: the same limits as the server's, found while typing.
+// Whatever the schema does not state, such as the syntax of a text, is left to the server.
 
 import { resolve, type Node, type Schema } from './schema'
 
@@ -13,9 +14,8 @@ export type Rule =
   | 'choice'
   | 'tooFew'
   | 'tooMany'
-  | 'domains'
-  | 'addresses'
-  | 'retention'
+  | 'tooLarge'
+  | 'option'
   | 'control'
   | 'unknown'
 
@@ -31,6 +31,7 @@ export interface Problem {
 /** Required fields in which an empty text is a value. In any other, it means that the user has not filled the field in. */
 const MAY_BE_EMPTY = [
   ['SetEtcdKeyRequest', 'Content'],
+  ['EtcdAutoCompactionSettings', 'AutoCompactionRetention'],
   ['EtcdOption', 'Value'],
   ['EtcdPermission', 'Key'],
 ] as const
@@ -103,27 +104,6 @@ function checkString(target: Node, value: string, add: Add): void {
   const length = [...value].length
   if (length < (target.minLength ?? 0)) add('tooShort', { min: target.minLength! })
   else if (target.maxLength != null && length > target.maxLength) add('tooLong', { max: target.maxLength })
-  const format = target['x-format']
-  if (value === '' || !format) return
-  if (format.startsWith('domain') && !value.split(',').every((name) => isDomain(name.trim()))) add('domains')
-  if (format.startsWith('IP') && !value.split(',').every((address) => isAddress(address.trim()))) add('addresses')
-  if (format.startsWith('duration') && !isRetention(value)) add('retention')
-}
-
-function isDomain(name: string): boolean {
-  const labels = name.replace(/^\*\./, '').split('.')
-  return name.length <= 253 && labels.every((label) => /^(?!-)[A-Za-z0-9-]{1,63}(?<!-)$/.test(label))
-}
-
-function isAddress(text: string): boolean {
-  if (/^(\d{1,3}\.){3}\d{1,3}$/.test(text)) return text.split('.').every((part) => Number(part) <= 255)
-  // The browser's own parser knows what an IPv6 address is.
-  return text.includes(':') && /^[0-9A-Fa-f:.]+$/.test(text) && URL.canParse(`http://[${text}]/`)
-}
-
-/** A number above 0, or lengths of time in h, m, s, largest first. */
-function isRetention(text: string): boolean {
-  return /^(\d+|(?=\d)(\d+h)?(\d+m)?(\d+s)?)$/.test(text) && /[1-9]/.test(text)
 }
 
 function isObject(value: unknown): value is Record<string, unknown> {

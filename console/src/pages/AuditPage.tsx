@@ -10,6 +10,7 @@ import { useSession } from '../session'
 import { Code, Copyable } from '../ui/Copy'
 import { Input } from '../ui/Input'
 import { Prose } from '../ui/Prose'
+import { SearchInput } from '../ui/SearchInput'
 import { Empty, Failure, Waiting } from '../ui/States'
 import { Scrolling, Table, useDisclosure } from '../ui/Table'
 import { Button, Checkbox } from '../ui/td'
@@ -19,15 +20,23 @@ import { indented } from './keys/text'
 import { InstanceName } from './InstanceName'
 
 const PAGE = 50
+const INSTANCE_ID = /^etcd-[a-z0-9]{8}$/
 
 export function AuditPage() {
   const t = useT()
   const session = useSession()
-  const { instance, user, changes = true } = useSearch({ from: '/shell/audit' })
+  const { instance, user, action, key, changes = true } = useSearch({ from: '/shell/audit' })
   const navigate = useNavigate({ from: '/audit' })
-  const narrow = (change: { instance?: string; user?: string; changes?: boolean }) =>
+  const narrow = (change: { instance?: string; user?: string; action?: string; key?: string; changes?: boolean }) =>
     void navigate({ search: (before) => ({ ...before, ...change }), replace: true })
-  const filters = given({ InstanceId: instance, User: user, OnlyChanges: changes || undefined })
+  const named = instance?.trim() ?? ''
+  const filters = given({
+    ...(INSTANCE_ID.test(named) ? { InstanceId: named } : { InstanceName: named }),
+    User: user,
+    ActionName: action?.trim(),
+    KeyContains: key,
+    OnlyChanges: changes || undefined,
+  })
   const log = useInfiniteQuery({
     queryKey: [session?.region, 'audit', filters],
     queryFn: ({ pageParam, signal }) =>
@@ -44,14 +53,9 @@ export function AuditPage() {
         <span className="quiet">{t('audit.hint')}</span>
       </div>
       <div className="filters" role="search">
-        <Input
-          aria-label={t('audit.instance')}
-          placeholder={t('audit.instance')}
-          value={instance ?? ''}
-          onChange={(text) => narrow({ instance: text || undefined })}
-          type="search"
-          spellCheck={false}
-        />
+        <SearchInput label={t('audit.instance')} applied={instance ?? ''} onApply={(text) => narrow({ instance: text || undefined })} />
+        <SearchInput label={t('audit.action')} applied={action ?? ''} onApply={(text) => narrow({ action: text || undefined })} />
+        <SearchInput label={t('keys.key')} applied={key ?? ''} onApply={(text) => narrow({ key: text || undefined })} />
         <Input
           aria-label={t('audit.user')}
           placeholder={t('audit.who')}
@@ -100,6 +104,7 @@ function Records({ records }: { records: EtcdAuditRecord[] }) {
         columns={[
           { title: t('audit.action'), cell: (record) => disclose(record.Request, record.Action) },
           { title: t('column.instance'), cell: (record) => <Instance record={record} /> },
+          { title: t('keys.key'), className: 'mono small wrap', cell: (record) => <Key record={record} /> },
           { title: t('audit.outcome'), cell: (record) => <Outcome record={record} /> },
           { title: t('audit.who'), cell: (record) => <Who record={record} /> },
           { title: t('audit.when'), cell: (record) => <ExactTime at={record.Time} /> },
@@ -125,8 +130,19 @@ function Who({ record }: { record: EtcdAuditRecord }) {
 function Instance({ record }: { record: EtcdAuditRecord }) {
   const { InstanceId: id, InstanceName: name } = record
   // A refused request may name anything as its instance.
-  if (!id || !/^etcd-[a-z0-9]{8}$/.test(id)) return '–'
+  if (!id || !INSTANCE_ID.test(id)) return '–'
   return <InstanceName id={id} name={name} />
+}
+
+function Key({ record: { KeyName: name, KeyIsPrefix: isPrefix } }: { record: EtcdAuditRecord }) {
+  const t = useT()
+  if (name === null || name === undefined) return '–'
+  return (
+    <>
+      <bdi>{name}</bdi>
+      {isPrefix && <div className="quiet">{t(name ? 'scope.prefix' : 'scope.all')}</div>}
+    </>
+  )
 }
 
 function Outcome({ record }: { record: EtcdAuditRecord }) {

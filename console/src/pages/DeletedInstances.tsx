@@ -44,6 +44,7 @@ export function DeletedInstances() {
         columns={[
           { title: t('column.instance'), cell: nameOf },
           { title: 'ID', className: 'mono', cell: (instance) => instance.InstanceId },
+          { title: t('deleted.at'), cell: (instance) => <ExactTime at={instance.DeletedAt} /> },
           { title: t('fleet.backup'), cell: (instance) => <Time at={instance.LastBackupAt} /> },
           { title: t('deleted.keptUntil'), cell: (instance) => <ExactTime at={instance.KeptUntil} /> },
         ]}

@@ -1,11 +1,12 @@
 // An instance as people know it: by its name, with the ID below.
 
 import { Link } from '@tanstack/react-router'
-import { useInstances, useRead } from '../api/queries'
+import { useReadAll } from '../api/lists'
+import { useInstances } from '../api/queries'
 
 /** The names of the region's instances by ID, including the deleted ones that still have backups. */
 export function useInstanceNames(): Map<string, string> {
-  const deleted = useRead('DescribeEtcdDeletedInstances', { Limit: 100 }).data?.Instances ?? []
+  const deleted = useReadAll('DescribeEtcdDeletedInstances', {}).data?.Instances ?? []
   const present = useInstances().data ?? []
   return new Map([...deleted, ...present].map(({ InstanceId, Name }) => [InstanceId, Name ?? '']))
 }

@@ -28,6 +28,7 @@ import { Input } from '../ui/Input'
 import { Scrolling, Table } from '../ui/Table'
 import { Time } from '../ui/Time'
 import { Button, RowButton } from '../ui/td'
+import { runningVersion } from './runningVersion'
 
 /** How many rows are shown at once: drawing hundreds again and again would keep the browser busy. */
 const ROWS = 25
@@ -212,7 +213,7 @@ function Instances({ rows }: { rows: Row[] }) {
           },
           { title: t('column.health'), cell: (instance) => <Health summary={instance.health} /> },
           { title: t('column.status'), cell: (instance) => <InstanceStatus instance={instance} health={instance.health} /> },
-          { title: t('column.version'), cell: (instance) => instance.Version },
+          { title: t('column.version'), cell: runningVersion },
           { title: t('column.members'), cell: (instance) => <MemberCount instance={instance} /> },
           { title: t('fleet.size'), cell: (instance) => bytes(instance.health?.DatabaseSize) },
           { title: t('fleet.backup'), cell: (instance) => <Time at={instance.health?.LastBackupAt} /> },

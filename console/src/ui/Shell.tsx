@@ -74,6 +74,7 @@ export function Shell() {
   const identity = useIdentity()
   const permissions = usePermissions()
   if (!session) return null
+  const mayAny = (...actions: string[]) => actions.some((action) => permissions.data?.Actions.includes(action) ?? true)
   return (
     <>
       <a className="skip" href="#main">
@@ -86,10 +87,14 @@ export function Shell() {
         <nav aria-label={t('nav.label')}>
           <Link to="/instances">{t('nav.instances')}</Link>
           <Link to="/tasks">{t('nav.tasks')}</Link>
-          <Link to="/audit" search={{}}>
-            {t('nav.audit')}
-          </Link>
-          <Link to="/users">{t('nav.users')}</Link>
+          {mayAny('DescribeEtcdAuditLog') && (
+            <Link to="/audit" search={{}}>
+              {t('nav.audit')}
+            </Link>
+          )}
+          {mayAny('ListUsers', 'ListGroups', 'ListPolicies', 'DescribeRoleList', 'ListAccessKeys') && (
+            <Link to="/users">{t('nav.users')}</Link>
+          )}
           <Link to="/explorer">{t('nav.explorer')}</Link>
         </nav>
         <div className="header-end">

@@ -22,6 +22,7 @@ const INSTANCE: Record<string, Tone> = {
 }
 const MEMBER: Record<string, Tone> = {
   Running: 'good',
+  Joining: 'busy',
   Learner: 'busy',
   Pending: 'busy',
   Unhealthy: 'bad',

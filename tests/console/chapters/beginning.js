@@ -51,7 +51,8 @@ chapter('the form makes a cluster and shows its five steps', async ({ page }) =>
     assert.ok(await page.getByLabel(subnet, { exact: false }).last().isChecked(), subnet);
   }
   await page.getByLabel('History to keep', { exact: true }).fill('1 hour');
-  await page.getByText('Enter a number above 0, or a duration').waitFor();
+  await page.getByRole('button', { name: 'Create', exact: true }).click();
+  await page.getByText('a duration in h, m and s').waitFor();
   await page.getByLabel('History to keep', { exact: true }).fill('1h');
   await page.getByLabel('Prometheus', { exact: true }).selectOption('new');
   await page.getByLabel('Metrics retention (days)').fill('3651');

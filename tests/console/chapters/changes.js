@@ -53,6 +53,6 @@ chapter('the audit log says who changed what', async ({ page }) => {
   await page.getByText('"Size": 5').waitFor();
   await isSound(page, 'the audit log');
   await picture(page, 'audit');
-  await page.getByRole('searchbox').fill('etcd-00000000');
+  await page.getByRole('searchbox', { name: 'Instance name or ID' }).fill('etcd-00000000');
   await page.getByRole('heading', { name: 'No records found' }).waitFor();
 });

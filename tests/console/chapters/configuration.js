@@ -25,6 +25,7 @@ chapter('an invalid edit is explained, and cancelling discards it', async ({ pag
   const edit = setting('Automatic compaction').getByRole('button', { name: 'Edit' });
   await edit.click();
   await dialog().getByLabel('History to keep').fill('soon');
+  await dialog().getByRole('button', { name: 'Apply' }).click();
   await dialog().getByRole('alert').waitFor();
   await isSound(page, 'the dialog of a setting');
   await dialog().getByRole('button', { name: 'Cancel' }).click();

@@ -33,7 +33,7 @@ chapter('the downloaded files and the line to paste let etcdctl in', async ({ pa
   assert.match(story.etcdctl('get hello'), /^hello\nworld\n$/);
   await page.getByRole('tab', { name: 'Go' }).click();
   await page.keyboard.press('ArrowRight');
-  await page.getByText('pip install etcd3gw').waitFor();
+  await page.getByText('pip install etcd-sdk-python').waitFor();
   await isSound(page, 'the sample code');
 });
 

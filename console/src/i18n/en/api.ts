@@ -8,7 +8,7 @@ export const api = {
   'audit.dryRun': 'Dry run',
   'audit.hint': 'Who did what, newest first',
   'audit.identity': 'Identity',
-  'audit.instance': 'Instance ID',
+  'audit.instance': 'Instance name or ID',
   'audit.none': 'No records found',
   'audit.noneHint': 'Every change in this account is listed here with its user and result. Select "Include reads" to see reads of secrets too.',
   'audit.ok': 'Accepted',

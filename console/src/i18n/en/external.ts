@@ -4,6 +4,7 @@ export const external = {
   'external.alarm': 'Alarm',
   'external.asUser': 'User {user}',
   'external.attach': 'Attach existing cluster',
+  'external.warnings': 'Warnings about this cluster',
   'external.attachHint':
     'cetcd monitors and backs up a cluster that runs elsewhere. It does not repair the cluster, and changes it only when you ask.',
   'external.caCert': 'CA certificate (PEM, required for https)',

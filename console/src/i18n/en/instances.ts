@@ -69,6 +69,7 @@ export const instances = {
   'create.whoLocal': 'Only programs on the server',
   'create.whoVpc': "Only clients in the instance's network",
   'create.whoNetworks': 'Other machines too',
+  'deleted.at': 'Deleted',
   'deleted.keptUntil': 'Final copy expires',
   'deleted.purge': 'Delete all backups',
   'deleted.purgeTitle': 'Delete all backups of {name}',

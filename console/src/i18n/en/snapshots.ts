@@ -61,6 +61,8 @@ export const snapshots = {
   'retention.title': 'Retention for {name}',
   'retention.hint':
     'This policy always keeps its latest snapshots ({count}). It can also keep one snapshot per hour, day or week. Enter how many of each to keep, or 0 for none.',
+  'retention.deletes': 'Snapshots that this change deletes: {count}. This cannot be undone.',
+  'retention.mayDelete': 'This change may delete snapshots. They could not be counted.',
   'retention.KeepHourly': 'Hourly snapshots',
   'retention.KeepDaily': 'Daily snapshots',
   'retention.KeepWeekly': 'Weekly snapshots',

@@ -62,6 +62,9 @@ export const users = {
   'groups.empty': 'No users',
   'attached.title': 'Policies',
   'attached.none': 'No policies',
+  'attached.noneDirect': 'No policies are attached directly',
+  'attached.inherited': 'Policies through groups',
+  'attached.noGroups': 'This user is in no group',
   'attached.attach': 'Attach a policy',
   'attached.attachTitle': 'Attach a policy to {name}',
   'attached.attachHint': 'The policy applies immediately.',
@@ -73,6 +76,7 @@ export const users = {
   'links.noChoice': 'Nothing to choose from',
   'policy.create': 'Create policy',
   'policy.edit': 'Edit',
+  'policy.present': 'Present version',
   'policy.document': 'Policy document',
   'policy.documentHint':
     'Use Tencent Cloud CAM policy syntax. A request is denied unless a statement allows it, and a deny overrides an allow. Changes take effect immediately.',

@@ -9,7 +9,7 @@ export const api: Record<keyof typeof en, string> = {
   'audit.dryRun': '试运行',
   'audit.hint': '谁做了什么，最新的在前',
   'audit.identity': '身份',
-  'audit.instance': '实例 ID',
+  'audit.instance': '实例名称或 ID',
   'audit.none': '没有找到记录',
   'audit.noneHint': '本账号的每项变更都会显示在这里，包括请求者和结果。勾选“包含读取记录”还可查看读取机密的记录。',
   'audit.ok': '已接受',

@@ -6,6 +6,7 @@ export const external: Record<keyof typeof en, string> = {
   'external.alarm': '告警',
   'external.asUser': '用户 {user}',
   'external.attach': '接入现有集群',
+  'external.warnings': '此集群的注意事项',
   'external.attachHint': 'cetcd 会监控并备份在别处运行的集群。它不会修复该集群，只在你提出请求时才进行变更。',
   'external.caCert': 'CA 证书（PEM，使用 https 时必填）',
   'external.caUntil': 'CA 有效期至 {date}',

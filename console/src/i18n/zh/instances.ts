@@ -67,6 +67,7 @@ export const instances: Record<keyof typeof en, string> = {
   'create.whoLocal': '仅服务器上的程序',
   'create.whoVpc': '仅实例所在网络内的客户端',
   'create.whoNetworks': '也允许其他机器',
+  'deleted.at': '删除时间',
   'deleted.keptUntil': '最终副本过期时间',
   'deleted.purge': '删除全部备份',
   'deleted.purgeTitle': '删除全部备份：{name}',

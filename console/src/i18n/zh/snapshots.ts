@@ -58,6 +58,8 @@ export const snapshots: Record<keyof typeof en, string> = {
   'policies.retention': '保留规则',
   'retention.title': '{name} 的保留规则',
   'retention.hint': '此策略始终保留最新的 {count} 个快照。此外还可以每小时、每天或每周各保留一个。请输入各自的保留数量，0 表示不保留。',
+  'retention.deletes': '此修改将删除 {count} 份快照，且无法撤销。',
+  'retention.mayDelete': '此修改可能会删除快照，但无法统计数量。',
   'retention.KeepHourly': '按小时保留',
   'retention.KeepDaily': '按天保留',
   'retention.KeepWeekly': '按周保留',

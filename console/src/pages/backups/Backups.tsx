@@ -2,13 +2,14 @@
 
 import { useState } from 'react'
 import { useT } from '../../i18n'
+import { Pager } from '../../ui/Pager'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Time } from '../../ui/Time'
 import { Button } from '../../ui/td'
 import { Archive } from '../archive/Archive'
 import { isExternal } from '../external/external'
 import { useShownInstance } from '../instance/context'
-import { bytes, digest, type Policy, type Snapshot, useBackups } from '../snapshots/backups'
+import { bytes, digest, PAGE, type Policy, type Snapshot, useBackups } from '../snapshots/backups'
 import {
   CreateSnapshot,
   DeletePolicy,
@@ -57,6 +58,10 @@ export function Backups() {
 function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) => void }) {
   const t = useT()
   const backups = useBackups(id)
+  const [wantedPage, setPage] = useState(0)
+  const pages = Math.ceil((backups.data?.total ?? 0) / PAGE)
+  const page = Math.max(0, Math.min(wantedPage, pages - 1))
+  const shown = useBackups(id, true, page)
   const [doing, setDoing] = useState<Doing>()
   const close = () => setDoing(undefined)
   if (backups.isPending) return <Waiting />
@@ -88,8 +93,11 @@ function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) =>
         {snapshots.length === 0 ? (
           <Empty title={t('snapshots.none')}>{t('snapshots.noneHint')}</Empty>
         ) : (
-          <SnapshotTable snapshots={snapshots} actions={actions} />
+          <SnapshotTable snapshots={shown.data?.snapshots ?? []} actions={actions} />
         )}
+        {shown.isPending && <Waiting />}
+        {!shown.data && shown.error && <Failure error={shown.error} retry={() => void shown.refetch()} />}
+        <Pager page={page} pages={pages} onChange={setPage} />
       </section>
       <section className="card" aria-labelledby="policies">
         <div className="heading">

@@ -2,6 +2,7 @@
 
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
+import { flushSync } from 'react-dom'
 import { useChange } from '../../api/queries'
 import type { Etcd, EtcdCaInput, RestoreEtcdSnapshotResponse } from '../../api/types'
 import { useT } from '../../i18n'
@@ -38,6 +39,12 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
   const [ca, setCa] = useState<EtcdCaInput>()
   const [restoreUsers, setRestoreUsers] = useState(false)
   const inPlace = where === 'place'
+  // The field for the confirming name takes the focus when it appears, which would end a choice by the arrow keys.
+  const chooseTarget = (target: string) => {
+    const select = document.activeElement
+    flushSync(() => setWhere(target))
+    if (select instanceof HTMLSelectElement) select.focus()
+  }
   const restore = async () => {
     const copy = given({ NewInstance: { Name: name.trim(), ...given({ ClientCa: ca }) }, RootPassword: password })
     const replace = { SkipBackup: skipBackup, ...(restoreUsers ? { RestoreUsers: true } : {}) }
@@ -54,7 +61,6 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
   }
   return (
     <Confirm
-      key={where}
       title={t('snapshots.restoreTitle', { name: instance.Name })}
       {...(inPlace ? { name: instance.Name } : {})}
       action={t('snapshots.restore')}
@@ -70,7 +76,7 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
             <Select
               {...control}
               value={where}
-              onChange={setWhere}
+              onChange={chooseTarget}
               choices={[
                 { value: 'new', label: t('snapshots.whereNew') },
                 { value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) },

@@ -1,7 +1,8 @@
-// The warnings of a restore's response. The server sends them only once, and the dialog that asked may already be
-// gone, so the tab keeps them above the restored instance until they are dismissed.
+// The warnings in the response to a restore or an attach. The server sends them only once, and the dialog that asked
+// may already be gone, so the tab keeps them above the instance until they are dismissed.
 
 import { useSyncExternalStore } from 'react'
+import { useInstance } from '../../api/queries'
 import { useT } from '../../i18n'
 import { currentSession } from '../../session'
 import { CopyButton } from '../../ui/Copy'
@@ -9,6 +10,7 @@ import { splitCode } from '../../ui/inlineCode'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Button } from '../../ui/td'
+import { isExternal } from '../external/external'
 import { capitalized } from '../health'
 import { useBackups } from '../snapshots/backups'
 
@@ -47,11 +49,12 @@ const commandsIn = (text: string) => splitCode(text).filter((part, at) => at % 2
 export function RestoreWarnings({ id }: { id: string }) {
   const t = useT()
   const warnings = JSON.parse(useSyncExternalStore(listen, () => read(id))) as string[]
+  const instance = useInstance(id).data
   if (warnings.length === 0) return null
   const commands = warnings.flatMap(commandsIn)
   const message = (
     <section aria-labelledby="restore-warnings">
-      <h2 id="restore-warnings">{t('restore.warnings')}</h2>
+      <h2 id="restore-warnings">{t(instance && isExternal(instance) ? 'external.warnings' : 'restore.warnings')}</h2>
       <ul className="bullets">
         {warnings.map((text) => (
           <li key={text}>

@@ -1,6 +1,7 @@
 // The number, version, limits and placement of the members.
 
 import { useState } from 'react'
+import { isChanging as isUnderWay } from '../../api/queries'
 import { useSubnets } from '../../api/subnets'
 import { isSameMinor } from '../../api/versions'
 import { useDraft } from '../../drafts'
@@ -11,8 +12,9 @@ import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
 import { SIZES } from '../create/request'
 import { DiscardV2 } from '../external/DiscardV2'
+import { runningVersion } from '../runningVersion'
 import { SubnetChoice } from '../SubnetChoice'
-import { type Config, Editor, Setting, type State } from './Setting'
+import { type Config, Editor, Setting, type State, useConfigSubject } from './Setting'
 import { VersionField } from './VersionField'
 
 export function Size({ instance, config }: State) {
@@ -65,16 +67,20 @@ function SizeEditor({ current }: { current: number }) {
   )
 }
 
-export function Version({ instance: { Version: version }, config }: State) {
+export function Version({ instance, config }: State) {
   const t = useT()
+  const version = instance.Version
+  const running = runningVersion(instance)
+  const isChanging = running !== version && isUnderWay(instance.Status)
+  const isNewest = config !== undefined && !config.DefaultUpgradeVersion
   const targets = config?.UpgradeVersions ?? []
   const proposed = config?.DefaultUpgradeVersion
   return (
     <Setting
       needs="UpgradeEtcdInstance"
       title={t('upgrade.title')}
-      value={version}
-      note={config && !proposed && t('upgrade.newest', { version })}
+      value={running}
+      note={isChanging ? t('upgrade.desired', { version }) : isNewest && t('upgrade.newest', { version })}
       action={t('upgrade.submit')}
       editor={proposed && <VersionEditor version={version} targets={targets} proposed={proposed} />}
     />
@@ -131,10 +137,12 @@ function MachinesEditor({ config }: { config: Config }) {
   const [amounts, setAmounts] = useDraft('resources', config.Resources ?? {})
   const given = AMOUNTS.map((name) => [name, amounts[name]?.trim() || undefined] as const)
   const unchanged = given.every(([name, amount]) => amount === (config.Resources?.[name] ?? undefined))
+  const subject = useConfigSubject(config, (one) => one.Resources ?? {}, setAmounts)
   return (
     <Editor
       action="ModifyEtcdConfiguration"
       request={{ Resources: Object.fromEntries(given) }}
+      subject={subject}
       hint={t('machines.hint')}
       disabled={unchanged}
     >
@@ -166,20 +174,23 @@ export function Subnets({ instance, config }: State) {
       needs="ModifyEtcdAttribute"
       title={t('subnets.title')}
       value={config?.SubnetIds.map((id) => <div key={id}>{id}</div>)}
-      editor={config && <SubnetsEditor vpc={instance.VpcId} current={config.SubnetIds} />}
+      editor={config && <SubnetsEditor vpc={instance.VpcId} config={config} />}
     />
   )
 }
 
-function SubnetsEditor({ vpc, current }: { vpc: string; current: string[] }) {
+function SubnetsEditor({ vpc, config }: { vpc: string; config: Config }) {
   const t = useT()
+  const current = config.SubnetIds
   const subnets = useSubnets().filter((subnet) => subnet.VpcId === vpc)
   const [chosen, choose] = useDraft('subnets', current)
   const unchanged = chosen.toSorted().join() === current.toSorted().join()
+  const subject = useConfigSubject(config, (one) => one.SubnetIds, choose)
   return (
     <Editor
       action="ModifyEtcdAttribute"
       request={{ SubnetIds: chosen }}
+      subject={subject}
       hint={t('subnets.hint')}
       submit={t('subnets.submit')}
       disabled={chosen.length === 0 || unchanged}

@@ -7,6 +7,7 @@ import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Select } from '../../ui/Select'
 import { describeCompaction } from './describe'
+import { retentionOf } from './retention'
 import { Editor, Setting, type State } from './Setting'
 
 type Current = EtcdAutoCompactionSettings | null | undefined
@@ -38,7 +39,7 @@ function CompactionEditor({ current }: { current: Current }) {
   return (
     <Editor
       action="ModifyEtcdConfiguration"
-      request={{ AutoCompactionSettings: { AutoCompactionMode: mode, AutoCompactionRetention: retention } }}
+      request={{ AutoCompactionSettings: { AutoCompactionMode: mode, AutoCompactionRetention: retentionOf(text) } }}
       hint={t('compaction.hint')}
       disabled={!retention || unchanged}
     >

@@ -1,12 +1,14 @@
 // The name, the description and deletion protection.
 
 import { useState } from 'react'
+import { call } from '../../api/client'
 import type { Etcd } from '../../api/types'
 import { useDraft } from '../../drafts'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { given } from '../../ui/useForm'
+import type { Subject } from '../../ui/useUnchanged'
 import { Editor, Setting, type State, useOnOff } from './Setting'
 
 export function Names({ instance }: State) {
@@ -31,8 +33,26 @@ function NamesEditor({ instance }: { instance: Etcd }) {
   const changed = isRenamed || description !== (instance.Description ?? '')
   // An unchanged name is left out, because it may be a duplicate already. An empty description removes the old one.
   const request = { ...(isRenamed ? given({ Name: name.trim() }) : {}), Description: description }
+  const namesOf = ({ Name, Description }: Etcd) => ({ Name, Description: Description ?? '' })
+  const subject: Subject<ReturnType<typeof namesOf>> = {
+    opened: namesOf(instance),
+    read: async () => {
+      const { Etcds } = await call('DescribeEtcdInstances', { InstanceIds: [instance.InstanceId] })
+      return namesOf(Etcds?.[0] ?? instance)
+    },
+    show: (present) => {
+      setName(present.Name)
+      setDescription(present.Description)
+    },
+  }
   return (
-    <Editor action="ModifyEtcdAttribute" request={request} hint={t('names.hint')} disabled={!changed || !name.trim()}>
+    <Editor
+      action="ModifyEtcdAttribute"
+      request={request}
+      subject={subject}
+      hint={t('names.hint')}
+      disabled={!changed || !name.trim()}
+    >
       {(form) => (
         <>
           <Field label={t('form.name')} problem={form.problem('Name')}>

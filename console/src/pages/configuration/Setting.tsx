@@ -1,7 +1,7 @@
 // One row of the Configuration tab: a setting's current value, and the dialog that changes it.
 
 import { createContext, type ReactNode, useContext, useId, useState } from 'react'
-import type { ResponseOf } from '../../api/client'
+import { call, type ResponseOf } from '../../api/client'
 import type { Etcd } from '../../api/types'
 import { useOpened } from '../../drafts'
 import { useT } from '../../i18n'
@@ -10,6 +10,7 @@ import { Outcome } from '../../ui/Outcome'
 import { Button } from '../../ui/td'
 import { type Form, useForm } from '../../ui/useForm'
 import type { Needs } from '../../ui/usePermit'
+import { type Subject, useUnchanged } from '../../ui/useUnchanged'
 import { useShownInstance } from '../instance/context'
 
 export type Config = ResponseOf<'DescribeEtcdConfiguration'>
@@ -93,10 +94,12 @@ export function Setting({ title, value, note, action, editor, needs, silent = fa
   )
 }
 
-interface EditorProps {
+interface EditorProps<T> {
   /** The API action, and its parameters other than `InstanceId`. */
   action: string
   request?: Record<string, unknown>
+  /** Needed if the request replaces more than the user may have touched, such as a whole list. */
+  subject?: Subject<T>
   /** The setting's title by default. */
   title?: string
   hint: string
@@ -109,12 +112,14 @@ interface EditorProps {
 }
 
 /** The dialog of a `Setting`. It closes when the server accepts the change, and the row then shows the progress. */
-export function Editor({ action, request, title, hint, submit, disabled, danger, secondary, children }: EditorProps) {
+export function Editor<T>(props: EditorProps<T>) {
+  const { action, request, subject, title, hint, submit, disabled, danger, secondary, children } = props
   const t = useT()
   const editing = useContext(EditingContext)
   if (!editing) throw new Error('an Editor must be inside a Setting')
   const { InstanceId } = useShownInstance()
-  const form = useForm(action, { InstanceId, ...request }, (_answer, task) => editing.accept(task))
+  const unchecked = useForm(action, { InstanceId, ...request }, (_answer, task) => editing.accept(task))
+  const [form, notice] = useUnchanged(unchecked, subject)
   return (
     <FormDialog
       title={title ?? editing.title}
@@ -127,8 +132,16 @@ export function Editor({ action, request, title, hint, submit, disabled, danger,
     >
       <p className="quiet">{hint}</p>
       {children?.(form)}
+      {notice}
     </FormDialog>
   )
+}
+
+/** The part of the configuration that `select` returns, as the subject of an `Editor`. */
+export function useConfigSubject<T>(config: Config, select: (config: Config) => T, show: (present: T) => void): Subject<T> {
+  const { InstanceId } = useShownInstance()
+  const read = async () => select(await call('DescribeEtcdConfiguration', { InstanceId }))
+  return { opened: select(config), read, show }
 }
 
 /** Returns "On" or "Off", or undefined if the state is not known. */

@@ -1,6 +1,7 @@
 // The networks that may use the public address.
 
 import { useState } from 'react'
+import { call } from '../../api/client'
 import { useBegin, type useInternet } from '../../api/queries'
 import { useDraft, useOpened } from '../../drafts'
 import { useT } from '../../i18n'
@@ -14,6 +15,7 @@ import { Prose } from '../../ui/Prose'
 import { Failure } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { useForm } from '../../ui/useForm'
+import { useUnchanged } from '../../ui/useUnchanged'
 import { useShownInstance } from '../instance/context'
 import { allowsEveryone, parseNetworks } from './networks'
 
@@ -97,11 +99,19 @@ interface EditProps {
 
 function EditNetworks({ id, allowed, onBegun, onClose }: EditProps) {
   const t = useT()
-  const [before] = useState(allowed)
+  const [before, setBefore] = useState(allowed)
   const [text, setText] = useDraft('allowed networks', before.join('\n'))
   const networks = parseNetworks(text)
   const request = { InstanceId: id, AllowedNetworks: networks.length > 0 ? networks : undefined }
-  const form = useForm('EnableEtcdInternet', request, (_, task) => onBegun(task))
+  const unchecked = useForm('EnableEtcdInternet', request, (_, task) => onBegun(task))
+  const [form, notice] = useUnchanged(unchecked, {
+    opened: before,
+    read: async () => (await call('DescribeEtcdInternet', { InstanceId: id })).AllowedNetworks ?? [],
+    show: (present) => {
+      setBefore(present)
+      setText(present.join('\n'))
+    },
+  })
   const title = t(before.length > 0 ? 'networks.edit' : 'networks.open')
   return (
     <FormDialog title={title} form={form} submit={t('networks.submit')} onClose={onClose}>
@@ -118,6 +128,7 @@ function EditNetworks({ id, allowed, onBegun, onClose }: EditProps) {
       {before.some((network) => !networks.includes(network)) && (
         <Alert theme="warning" role="status" message={t('networks.removed')} />
       )}
+      {notice}
     </FormDialog>
   )
 }

@@ -2,7 +2,8 @@
 
 import { useQuery } from '@tanstack/react-query'
 import { type FormEvent, useId, useState } from 'react'
-import { ApiError, call, callNamed } from '../../api/client'
+import { ApiError, callNamed } from '../../api/client'
+import { callAll } from '../../api/lists'
 import { useBegin, useChange, useRead } from '../../api/queries'
 import type { EtcdCredential, EtcdPermissionBypass, EtcdRole, EtcdUser } from '../../api/types'
 import { useT } from '../../i18n'
@@ -38,19 +39,13 @@ interface Granted {
   task: string | undefined
 }
 
-async function accountsOf(InstanceId: string, signal: AbortSignal): Promise<Accounts> {
-  const all: Accounts = { users: [], roles: [], isAuthOn: false, bypass: undefined }
-  for (let isComplete = false; !isComplete; ) {
-    const [users, roles] = await Promise.all([
-      call('DescribeEtcdUsers', { InstanceId, Offset: all.users.length }, signal),
-      call('DescribeEtcdRoles', { InstanceId, Offset: all.roles.length }, signal),
-    ])
-    all.isAuthOn = users.AuthEnabled
-    all.bypass = users.PermissionBypass ?? undefined
-    isComplete = all.users.push(...(users.Users ?? [])) >= users.TotalCount
-    isComplete = all.roles.push(...(roles.Roles ?? [])) >= roles.TotalCount && isComplete
-  }
-  return all
+async function accountsOf(InstanceId: string, signal?: AbortSignal): Promise<Accounts> {
+  const [users, roles] = await Promise.all([
+    callAll('DescribeEtcdUsers', { InstanceId }, signal),
+    callAll('DescribeEtcdRoles', { InstanceId }, signal),
+  ])
+  const bypass = users.PermissionBypass ?? undefined
+  return { users: users.Users ?? [], roles: roles.Roles ?? [], isAuthOn: users.AuthEnabled, bypass }
 }
 
 /** Throws the refusal that the request would get. */
@@ -137,7 +132,7 @@ function GrantForm({
     onChange: (text: string) => setTyped({ ...typed, [field]: text }),
     spellCheck: false,
   })
-  const { users, roles, isAuthOn, bypass } = accounts
+  const { users, isAuthOn, bypass } = accounts
   const [name, read, write] = [typed.name.trim(), parsePrefixes(typed.read), parsePrefixes(typed.write)]
   const sharers = users.filter((user) => user.Name !== name && user.Roles.includes(name)).map((user) => user.Name)
   const isEnforcedOrAccepted = (isAuthOn || authChoice !== undefined) && (!bypass || acceptsBypass)
@@ -151,10 +146,13 @@ function GrantForm({
     setError(undefined)
     try {
       const named = { InstanceId: id, Name: name }
-      const before = roles.find((role) => role.Name === name)?.Permissions ?? []
-      const role = { ...named, Permissions: extended(before, read, write) }
+      // The lists are as old as the dialog, and must not bring back what was revoked since.
+      const present = await accountsOf(id)
+      const before = present.roles.find((role) => role.Name === name)?.Permissions
+      const condition = before ? { ExpectedPermissions: before } : { CreateOnly: true }
+      const role = { ...named, ...condition, Permissions: extended(before ?? [], read, write) }
       const issue = { InstanceId: id, CommonName: name, Days: DAYS }
-      const otherRoles = users.find((user) => user.Name === name)?.Roles.filter((one) => one !== name) ?? []
+      const otherRoles = present.users.find((user) => user.Name === name)?.Roles.filter((one) => one !== name) ?? []
       await Promise.all([check('SetEtcdRole', role), check('SetEtcdUser', named), check('IssueEtcdCertificate', issue)])
       const hasRoot = users.some((user) => user.Name === 'root')
       const enable = enables && !isAuthOn ? await enabling(id, typed.password, hasRoot) : undefined

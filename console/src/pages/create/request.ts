@@ -2,6 +2,7 @@
 
 import type { CreateEtcdInstanceRequest, EtcdCaInput } from '../../api/types'
 import { given, numberOf } from '../../ui/useForm'
+import { retentionOf } from '../configuration/retention'
 import { parseNetworks } from '../connect/networks'
 import { NONE, toMonitorSettings, UNWATCHED, type Watch } from '../prometheus'
 
@@ -74,7 +75,7 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
   const advanced = given({
     SecuritySettings: { Https: draft.https, ClientCertAuth: draft.clientAuth === 'certificate' },
     AutoCompactionSettings: retention
-      ? { AutoCompactionMode: draft.compactionMode, AutoCompactionRetention: retention }
+      ? { AutoCompactionMode: draft.compactionMode, AutoCompactionRetention: retentionOf(retention) }
       : undefined,
     // The API needs both or neither, so an empty field gets the default that the form names.
     BackupSettings: backup ? { BackupInterval: interval ?? 3600, MaxBackupCount: count ?? 24 } : undefined,

@@ -9,6 +9,7 @@ import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
 import { Checkbox } from '../../ui/td'
 import { type Form, given, useForm } from '../../ui/useForm'
+import { keepWarnings } from '../backups/RestoreWarnings'
 import { type Connection, NO_CONNECTION, parametersOf } from './external'
 import { KeyAccessField } from './KeyAccess'
 
@@ -27,7 +28,11 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
       ...parametersOf(connection),
       ...(archive === undefined || archive === isArchivedByDefault ? {} : { Archive: archive }),
     },
-    ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
+    ({ InstanceId, Warnings }) => {
+      const id = String(InstanceId)
+      keepWarnings(id, Array.isArray(Warnings) ? Warnings : [])
+      void navigate({ to: '/instances/$id', params: { id } })
+    },
   )
   return (
     <FormDialog title={t('external.attach')} form={form} submit={t('external.submit')} onClose={onClose}>

@@ -1,27 +1,25 @@
 // The users and roles of the cluster itself: who may do what with its keys once authentication is on.
 
 import { useState } from 'react'
-import { useConfiguration, useRead } from '../../api/queries'
-import type { DeleteEtcdUserResponse, EtcdPermission, EtcdRole, EtcdUser } from '../../api/types'
-import { useDraft, useOpened } from '../../drafts'
+import { useReadAll } from '../../api/lists'
+import { useConfiguration } from '../../api/queries'
+import type { DeleteEtcdUserResponse, EtcdRole, EtcdUser } from '../../api/types'
+import { useOpened } from '../../drafts'
 import { useT } from '../../i18n'
-import { Field } from '../../ui/Field'
-import { FormDialog } from '../../ui/FormDialog'
-import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
-import { Select } from '../../ui/Select'
-import { Button, Checkbox } from '../../ui/td'
-import { given, useForm } from '../../ui/useForm'
+import { Button } from '../../ui/td'
 import { Listing } from '../users/Listing'
 import { useShownInstance } from './context'
+import { EditRole } from './EditRole'
+import { EditUser } from './EditUser'
 
 const ROOT = 'root'
 
 export function ClusterUsers() {
   const t = useT()
   const { InstanceId: id } = useShownInstance()
-  const users = useRead('DescribeEtcdUsers', { InstanceId: id })
-  const roles = useRead('DescribeEtcdRoles', { InstanceId: id })
+  const users = useReadAll('DescribeEtcdUsers', { InstanceId: id })
+  const roles = useReadAll('DescribeEtcdRoles', { InstanceId: id })
   const [user, setUser] = useOpened<EtcdUser | undefined>('user', undefined)
   const [role, setRole] = useOpened<EtcdRole | undefined>('role', undefined)
   const [serials, setSerials] = useState<string[]>([])
@@ -107,111 +105,5 @@ function Allowed({ role }: { role: EtcdRole }) {
         </div>
       ))}
     </>
-  )
-}
-
-function EditUser({ id, user, roles, onClose }: { id: string; user: EtcdUser; roles: EtcdRole[]; onClose: () => void }) {
-  const t = useT()
-  const isNew = user.Name === ''
-  const [name, setName] = useDraft('user name', user.Name)
-  const [password, setPassword] = useState('')
-  const [chosen, setChosen] = useDraft('user roles', user.Roles)
-  const form = useForm('SetEtcdUser', {
-    InstanceId: id,
-    Name: name.trim(),
-    Roles: chosen,
-    ...given({ Password: password }),
-  })
-  const title = isNew ? t('cluster.newUser') : t('cluster.changeOf', { name: user.Name })
-  return (
-    <FormDialog title={title} form={form} submit={isNew ? t('cluster.newUser') : t('form.apply')} onClose={onClose}>
-      {isNew && (
-        <Field label={t('users.name')} problem={form.problem('Name')} required>
-          {(control) => <Input {...control} value={name} onChange={setName} autoComplete="off" autoFocus />}
-        </Field>
-      )}
-      <Field label={t('auth.password')} hint={t(isNew ? 'cluster.passwordNew' : 'cluster.passwordKept')} problem={form.problem('Password')}>
-        {(control) => (
-          <Input {...control} type="password" autoComplete="new-password" value={password} onChange={setPassword} />
-        )}
-      </Field>
-      <fieldset className="stack">
-        <legend>{t('cluster.roles')}</legend>
-        {roles.map((role) => (
-          <Checkbox
-            key={role.Name}
-            checked={chosen.includes(role.Name)}
-            onChange={(on: boolean) =>
-              setChosen(on ? [...chosen, role.Name] : chosen.filter((other) => other !== role.Name))
-            }
-          >
-            {role.Name}
-          </Checkbox>
-        ))}
-      </fieldset>
-    </FormDialog>
-  )
-}
-
-const EMPTY: EtcdPermission = { Type: 'readwrite', Key: '', Scope: 'prefix', RangeEnd: null, Encoding: null }
-
-function EditRole({ id, role, onClose }: { id: string; role: EtcdRole; onClose: () => void }) {
-  const t = useT()
-  const isNew = role.Name === ''
-  const [name, setName] = useDraft('role name', role.Name)
-  const [permissions, setPermissions] = useDraft('role permissions', isNew ? [EMPTY] : role.Permissions)
-  const form = useForm('SetEtcdRole', {
-    InstanceId: id,
-    Name: name.trim(),
-    Permissions: permissions.map((one) => given({ ...one, RangeEnd: one.RangeEnd ?? undefined, Encoding: one.Encoding ?? undefined })),
-  })
-  const change = (place: number, next: Partial<EtcdPermission>) =>
-    setPermissions(permissions.map((one, at) => (at === place ? { ...one, ...next } : one)))
-  const title = isNew ? t('cluster.newRole') : t('cluster.changeOf', { name: role.Name })
-  return (
-    <FormDialog title={title} form={form} submit={isNew ? t('cluster.newRole') : t('form.apply')} onClose={onClose}>
-      {isNew && (
-        <Field label={t('users.name')} problem={form.problem('Name')} required>
-          {(control) => <Input {...control} value={name} onChange={setName} autoComplete="off" autoFocus />}
-        </Field>
-      )}
-      {permissions.map((one, place) => (
-        <div className="row" key={place}>
-          <Field label={t('cluster.may')}>
-            {(control) => (
-              <Select
-                {...control}
-                value={one.Type}
-                onChange={(value) => change(place, { Type: value })}
-                choices={['read', 'write', 'readwrite'].map((value) => ({ value, label: t.word('permission', value) }))}
-              />
-            )}
-          </Field>
-          <Field label={t('cluster.keys')}>
-            {(control) => (
-              <Select
-                {...control}
-                value={one.Scope ?? 'key'}
-                onChange={(value) => change(place, { Scope: value, RangeEnd: null })}
-                choices={['prefix', 'key', 'onward'].map((value) => ({ value, label: t.word('scope', value) }))}
-              />
-            )}
-          </Field>
-          <Field label={t('cluster.key')} problem={form.problem(`Permissions.${place}.Key`)}>
-            {(control) => (
-              <Input {...control} value={one.Key} onChange={(value) => change(place, { Key: value })} spellCheck={false} />
-            )}
-          </Field>
-          <Button variant="text" onClick={() => setPermissions(permissions.filter((_, at) => at !== place))}>
-            {t('cluster.dropKeys')}
-          </Button>
-        </div>
-      ))}
-      <div>
-        <Button variant="outline" size="small" onClick={() => setPermissions([...permissions, EMPTY])}>
-          {t('cluster.moreKeys')}
-        </Button>
-      </div>
-    </FormDialog>
   )
 }

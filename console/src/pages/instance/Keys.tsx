@@ -168,10 +168,12 @@ function Selected({ id, encoded, writable, onEdit }: SelectedProps) {
   }
   return (
     <>
-      <section className="card stack" aria-labelledby="value">
-        {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
-        <Value id={id} encoded={encoded} read={read} onEdit={onEdit} />
-      </section>
+      <div className="key-value">
+        <section className="card stack" aria-labelledby="value">
+          {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
+          <Value id={id} encoded={encoded} read={read} onEdit={onEdit} />
+        </section>
+      </div>
       <History selected={encoded} value={value} writable={writable} />
     </>
   )

@@ -13,6 +13,7 @@ import { BackupsCard } from '../backups/NewestData'
 import { isExternal } from '../external/external'
 import { adviceOf, capitalized, problemTitle, reasonLines } from '../health'
 import { Reason } from '../Reason'
+import { runningVersion } from '../runningVersion'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
 import { useShownInstance } from './context'
@@ -46,7 +47,7 @@ export function Overview() {
             )}
             <dt>{t('column.version')}</dt>
             <dd>
-              {instance.Version}
+              {runningVersion(instance)}
               <VersionNotice id={instance.InstanceId} />
             </dd>
             <dt>{t('column.members')}</dt>

@@ -1,19 +1,22 @@
 // Members by zone: what would be lost if a zone were, which leads, and which is behind.
 
-import { useHealth, useMemberStates } from '../../api/queries'
+import { useConfiguration, useHealth, useMemberStates } from '../../api/queries'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
 import { useT } from '../../i18n'
+import { Prose } from '../../ui/Prose'
 import { Status } from '../../ui/Status'
 import { useOpenMigration } from '../external/useMigration'
-import { isUnobserved } from '../health'
+import { capitalized, isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
-import { byZone, isSpread, quorum, responding, role, shownStatus } from './quorum'
+import { byZone, isSpread, role, shownStatus } from './quorum'
 
 export function Topology({ instance }: { instance: Etcd }) {
   const t = useT()
   const { data } = useMemberStates(instance)
-  const health = useHealth(instance.InstanceId).data
-  // The source's members vote too, so the quorum cannot be derived from the hosted ones.
+  const report = useHealth(instance.InstanceId)
+  const health = report.data
+  const desiredSize = useConfiguration(instance.InstanceId).data?.Size
+  // The source's members vote too, and the card lists only the hosted ones.
   const isMigrating = useOpenMigration(instance) !== undefined
   const sharedHosts = health?.SharedHosts ?? []
   const members = instance.Members ?? []
@@ -21,27 +24,32 @@ export function Topology({ instance }: { instance: Etcd }) {
   // What a member said last may be seconds old: one that has stopped since leads no more.
   const stopped = members.filter((member) => member.Status === 'Stopped').map((member) => member.Name)
   const states = new Map(data?.Members?.filter((state) => !stopped.includes(state.Name)).map((state) => [state.Name, state]))
-  const voters = members.filter((member) => role(member, states.get(member.Name)) !== 'Learner').length
-  const serving = members.filter((member) => member.Status === 'Running').length
-  const spare = serving - quorum(voters)
-  const running = spare < 0 ? responding(members, states) : serving
   const hibernation = instance.Status === 'hibernated' ? instance.Status : health?.Hibernation
-  const summary = isUnobserved(members)
-    ? t('topology.unknown')
-    : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })
-  const lacksQuorum = health?.Conditions?.some(({ Type, Holds }) => Type === 'Quorum' && !Holds) ?? false
+  // After a failed refresh the last report is out of date.
+  const conditions = report.error ? undefined : (health?.Conditions ?? undefined)
+  const quorum = isUnobserved(members) ? undefined : conditions?.find(({ Type }) => Type === 'Quorum')
+  const isGrowing = instance.Status === 'resizing' && (desiredSize ?? members.length) >= members.length
+  const summary = () => {
+    if (isMigrating) return t('migration.hostedOnly')
+    if (hibernation && (hibernation === 'hibernated' || !quorum?.Holds)) return t.word('hibernation', hibernation)
+    if (!quorum) return report.isPending || instance.Status === 'creating' ? null : t('topology.unknown')
+    if (quorum.Holds) return <Prose text={capitalized(quorum.Reason)} />
+    if (quorum.Title) return capitalized(quorum.Title)
+    return t(quorum.Planned ? 'topology.planned' : 'topology.noQuorum')
+  }
   const list = (listed: EtcdMember[]) => (
     <ul className="members">
       {listed.map((member) => {
-        const status = shownStatus(member, data?.Members?.find(({ Name }) => Name === member.Name), lacksQuorum)
+        const state = data?.Members?.find(({ Name }) => Name === member.Name)
+        const status = shownStatus(member, state, { conditions, isGrowing })
         return <Member key={member.Name} member={member} status={status} state={states.get(member.Name)} />
       })}
     </ul>
   )
   return (
     <>
-      <p className="quiet">
-        {isMigrating ? t('migration.hostedOnly') : hibernation && spare < 0 ? t.word('hibernation', hibernation) : summary}
+      <p className="quiet" data-quorum={quorum?.Holds}>
+        {summary()}
       </p>
       {sharedHosts.map((host) => (
         <p key={host.Node ?? ''}>{host.Summary}</p>

@@ -1,12 +1,7 @@
 // What members are to their cluster.
 
 import { hasZones } from '../../api/subnets'
-import type { EtcdMember, EtcdMemberState, EtcdSharedHost } from '../../api/types'
-
-/** More than half of the voters. */
-export function quorum(voters: number): number {
-  return Math.floor(voters / 2) + 1
-}
+import type { EtcdCondition, EtcdMember, EtcdMemberState, EtcdSharedHost } from '../../api/types'
 
 /** Whether the zones of the members mean anything. On a single host they are only labels. */
 export function isSpread(members: EtcdMember[], sharedHosts: Pick<EtcdSharedHost, 'Members'>[]): boolean {
@@ -25,16 +20,25 @@ export function role(member: EtcdMember, state?: EtcdMemberState): string {
   return member.Status === 'Learner' ? 'Learner' : 'Voter'
 }
 
-/** Counts the voters that are up. Without quorum, a survivor is `Unhealthy` but still reports its Raft state. */
-export function responding(members: EtcdMember[], states: Map<string, Pick<EtcdMemberState, 'Role'>>): number {
-  return members.filter(({ Name, Status }) => {
-    const reported = states.get(Name)?.Role
-    return Status === 'Running' || (Status === 'Unhealthy' && (reported === 'Voter' || reported === 'Leader'))
-  }).length
+/** The server's diagnosis, as far as it explains the status of a member. */
+export interface Diagnosis {
+  /** Undefined if the health report could not be read. */
+  conditions: Pick<EtcdCondition, 'Type' | 'Holds' | 'Planned'>[] | undefined
+  isGrowing: boolean
 }
 
-/** Refines the API's status, which calls a member without data `Stopped` and the survivor of a lost quorum `Unhealthy`. */
-export function shownStatus(member: EtcdMember, state: EtcdMemberState | undefined, lacksQuorum: boolean): string {
+/**
+ * Refines the API's status. It calls a member without data `Stopped`, and both the survivor of a lost quorum and a
+ * member that is still starting `Unhealthy`.
+ */
+export function shownStatus(member: EtcdMember, state: EtcdMemberState | undefined, diagnosis: Diagnosis): string {
+  const { conditions, isGrowing } = diagnosis
   if (state?.DataLost && member.Status !== 'Running') return 'DataLost'
-  return lacksQuorum && member.Status === 'Unhealthy' && state?.Role ? 'NoQuorum' : member.Status
+  if (member.Status !== 'Unhealthy' || !conditions) return member.Status
+
+  const fails = (type: string) => conditions.some(({ Type, Holds, Planned }) => Type === type && !Holds && !Planned)
+  if (fails('Quorum')) return state?.Role ? 'NoQuorum' : member.Status
+  if (fails('MembersHealthy')) return member.Status
+  if (isGrowing) return 'Joining'
+  return conditions.some(({ Type, Planned }) => Type === 'MembersHealthy' && Planned) ? 'Pending' : member.Status
 }

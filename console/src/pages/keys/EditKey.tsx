@@ -1,16 +1,21 @@
 // Writes one key. The request names the revision that the user saw, so that no newer write is lost.
 
+import { useQueryClient } from '@tanstack/react-query'
 import { type FormEvent, useDeferredValue, useId, useMemo, useState } from 'react'
+import { call } from '../../api/client'
 import type { EtcdKey } from '../../api/types'
+import type { Problem } from '../../api/validate'
 import { useDraft } from '../../drafts'
 import { CodeField } from '../../editor/CodeField'
 import { useT } from '../../i18n'
+import { DurationField } from '../../ui/DurationField'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Button } from '../../ui/td'
-import { useForm } from '../../ui/useForm'
+import { given, numberOf, useForm } from '../../ui/useForm'
+import { useConflict } from '../../ui/useUnchanged'
 import { Difference } from '../history/Difference'
 import { bytes } from '../snapshots/backups'
 import { endingName, withEndingsOf, withLineFeeds } from './lineEndings'
@@ -26,8 +31,11 @@ interface Props {
   onClose: () => void
 }
 
-export function EditKey({ id, seen, onCreated, onClose }: Props) {
+export function EditKey({ id, seen: opened, onCreated, onClose }: Props) {
   const t = useT()
+  const queries = useQueryClient()
+  const [seen, setSeen] = useState(opened)
+  const [ttl, setTtl] = useDraft('key ttl', '')
   const [original, encoding] = [seen?.Value ?? '', seen?.ValueEncoding ?? 'utf-8']
   const isBase64 = encoding === 'base64'
   const [name, setName] = useDraft('key name', '')
@@ -44,8 +52,17 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
     Key: seen?.Encoded ?? (name ? encoded(name) : undefined),
     Content: isBase64 || value === undefined ? value : encoded(value),
     ModRevision: seen?.ModRevision ?? 0,
+    ...given({ TtlSeconds: numberOf(ttl) }),
   }
   const form = useForm('SetEtcdKey', request, () => !seen && request.Key && onCreated(request.Key))
+  // The typed text stays, and the preview compares it with the present value.
+  useConflict(form, async () => {
+    void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[1] !== 'matches' })
+    if (!seen) return
+    const present = (await call('DescribeEtcdKeys', { InstanceId: id, Key: seen.Encoded })).Keys?.[0]
+    if (!present) setSeen({ ...seen, Value: '', ModRevision: 0 })
+    else if (!present.Truncated && present.ValueEncoding === seen.ValueEncoding) setSeen(present)
+  })
 
   // Saving JSON that the edit broke takes another button, so that a double click cannot do it.
   const warning = warned?.typed === typed ? warned.reason : undefined
@@ -68,7 +85,7 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
       form={{ ...form, submit }}
       submit={t('keys.save')}
       disabled={value === undefined}
-      isChanged={typed !== initial || name !== ''}
+      isChanged={typed !== initial || name !== '' || ttl !== ''}
       secondary={
         warning && (
           <Button variant="outline" theme="danger" disabled={form.busy} onClick={saveAnyway}>
@@ -79,12 +96,15 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
       onClose={onClose}
     >
       {!seen && (
-        <Field label={t('keys.key')} problem={form.problem('Key')} required>
-          {(control) => <Input {...control} className="mono" value={name} onChange={setName} spellCheck={false} />}
-        </Field>
+        <div className="row">
+          <Field label={t('keys.key')} problem={inBytes(form.problem('Key'), request.Key)} required>
+            {(control) => <Input {...control} className="mono" value={name} onChange={setName} spellCheck={false} />}
+          </Field>
+          <DurationField label={t('keys.ttl')} problem={form.problem('TtlSeconds')} seconds={ttl} onChange={setTtl} />
+        </div>
       )}
       <div className="key-editor">
-        <Field label={label} hint={hint} problem={form.problem('Content')}>
+        <Field label={label} hint={hint} problem={inBytes(form.problem('Content'), request.Content)}>
           {(control) => (
             <CodeField
               control={control}
@@ -98,9 +118,19 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
         </Field>
         {seen && <Preview original={original} edited={previewed} encoding={encoding} />}
       </div>
+      {seen !== opened && (
+        <Alert theme="info" role="status" message={t(seen?.ModRevision === 0 ? 'keys.deletedMeanwhile' : 'keys.changedMeanwhile')} />
+      )}
       {warning && <Alert theme="warning" role="alert" message={t('keys.brokenJson', { reason: warning })} />}
     </FormDialog>
   )
+}
+
+/** The schema limits the length of the base64 text, which the user never sees. */
+function inBytes(problem: Problem | undefined, base64 = ''): Problem | undefined {
+  if (problem?.rule !== 'tooLong') return problem
+  const max = bytes((Number(problem.values['max']) / 4) * 3)
+  return { ...problem, rule: 'tooLarge', values: { size: atob(base64).length, max } }
 }
 
 function stored(Content: string, Encoding: string) {

@@ -8,8 +8,9 @@ import { useT } from '../../i18n'
 import { Code } from '../../ui/Copy'
 import { Tabs } from '../../ui/Tabs'
 import { Button } from '../../ui/td'
+import { bytes } from '../snapshots/backups'
 import { piecesOf } from './text'
-import { shown } from './value'
+import { bytesOf, DUMPED, shown } from './value'
 
 /** In characters. A longer text would take too many elements. */
 const MOST_HIGHLIGHTED = 100_000
@@ -22,6 +23,7 @@ export function StoredValue({ content, encoding, object }: { content: string; en
   const yaml = yamlOf(object, isRevealed)
   // Every other view has a Secret's data too.
   const raw = object?.SecretYaml && !isRevealed ? [] : shown(content, encoding).views
+  const size = bytesOf(content, encoding).length
   const views = [...(yaml ? [{ name: 'yaml', text: yaml.replace(/\n$/, '') } as const] : []), ...raw]
   return (
     <>
@@ -32,9 +34,14 @@ export function StoredValue({ content, encoding, object }: { content: string; en
           tabs={views.map(({ name, text }) => ({
             name: t(`keys.view.${name}`),
             content: (
-              <Code code={name === 'json' ? content : text} label={t('keys.value')}>
-                <Highlighted text={text} />
-              </Code>
+              <>
+                {name === 'hex' && size > DUMPED && (
+                  <p className="quiet small">{t('keys.hexCut', { shown: bytes(DUMPED), size: bytes(size) })}</p>
+                )}
+                <Code code={name === 'json' ? content : text} label={t('keys.value')}>
+                  <Highlighted text={text} />
+                </Code>
+              </>
             ),
           }))}
         />

@@ -17,6 +17,8 @@ export interface Shown {
 const LINE = 16
 /** Lines of a dump that are drawn. */
 const LINES = 1024
+/** The most bytes in a dump. */
+export const DUMPED = LINE * LINES
 /** What the values of Kubernetes begin with. */
 const KUBERNETES = [0x6b, 0x38, 0x73, 0x00]
 

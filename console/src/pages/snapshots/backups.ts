@@ -18,11 +18,11 @@ export interface Backups {
   restoreNotes: string[]
 }
 
-/** How many snapshots are shown. */
-const PAGE = 100
+/** The snapshots on one page. */
+export const PAGE = 100
 
-async function backupsOf(id: string, signal: AbortSignal): Promise<Backups> {
-  const answer = await call('DescribeEtcdBackups', { InstanceId: id, Limit: PAGE }, signal)
+async function backupsOf(id: string, page: number, signal: AbortSignal): Promise<Backups> {
+  const answer = await call('DescribeEtcdBackups', { InstanceId: id, Offset: page * PAGE, Limit: PAGE }, signal)
   return {
     snapshots: answer.Backups,
     policies: answer.Policies,
@@ -34,11 +34,11 @@ async function backupsOf(id: string, signal: AbortSignal): Promise<Backups> {
 
 const UNDER_WAY = ['pending', 'running', 'deleting']
 
-export function useBackups(id: string, enabled = true) {
+export function useBackups(id: string, enabled = true, page = 0) {
   const session = useSession()
   return useQuery({
-    queryKey: [session?.region, 'backups', id],
-    queryFn: ({ signal }) => backupsOf(id, signal),
+    queryKey: [session?.region, 'backups', id, page],
+    queryFn: ({ signal }) => backupsOf(id, page, signal),
     enabled: enabled && session !== undefined,
     refetchInterval: (query) =>
       query.state.error

@@ -1,4 +1,5 @@
 import { useState } from 'react'
+import { call } from '../../api/client'
 import { useArchive, useChange } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
@@ -9,10 +10,12 @@ import { Alert } from '../../ui/Notice'
 import { Input } from '../../ui/Input'
 import { Select } from '../../ui/Select'
 import { given, numberOf, useForm } from '../../ui/useForm'
+import { useUnchanged } from '../../ui/useUnchanged'
 import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
 import { OtherBackups } from '../backups/NewestData'
 import type { Policy, Snapshot } from './backups'
+import { useLoss } from './useLoss'
 
 interface Props {
   id: string
@@ -77,19 +80,44 @@ export function CreateSnapshot({ id, onClose }: Props) {
   )
 }
 
+/** A policy that was deleted counts as unchanged, because the server then refuses the request. */
+async function presentPolicy(id: string, policy: Policy): Promise<Policy> {
+  const { Policies } = await call('DescribeEtcdBackups', { InstanceId: id, Limit: 1 })
+  return Policies.find(({ Name }) => Name === policy.Name) ?? policy
+}
+
 export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy }) {
   const t = useT()
   const [name, setName] = useState(policy?.Name ?? '')
   const [every, setEvery] = useState(String(policy?.BackupInterval ?? 3600))
   const [count, setCount] = useState(String(policy?.MaxBackupCount ?? 24))
-  const form = useForm(policy ? 'ModifyEtcdSnapshotPolicy' : 'CreateEtcdSnapshotPolicy', {
+  const unchecked = useForm(policy ? 'ModifyEtcdSnapshotPolicy' : 'CreateEtcdSnapshotPolicy', {
     InstanceId: id,
     SnapshotPolicyName: name.trim(),
     BackupSettings: { BackupInterval: numberOf(every), MaxBackupCount: numberOf(count) },
   })
+  const schedule = (one: Policy) => ({ every: String(one.BackupInterval), count: String(one.MaxBackupCount) })
+  const [form, notice] = useUnchanged(
+    unchecked,
+    policy && {
+      opened: schedule(policy),
+      read: async () => schedule(await presentPolicy(id, policy)),
+      show: (present: ReturnType<typeof schedule>) => {
+        setEvery(present.every)
+        setCount(present.count)
+      },
+    },
+  )
+  const [loss, isCounting] = useLoss(id, policy, form, { MaxBackupCount: numberOf(count) })
   const title = policy ? t('policies.editTitle', { name: policy.Name }) : t('policies.create')
   return (
-    <FormDialog title={title} form={form} submit={t(policy ? 'form.apply' : 'policies.create')} onClose={onClose}>
+    <FormDialog
+      title={title}
+      form={form}
+      submit={t(policy ? 'form.apply' : 'policies.create')}
+      disabled={isCounting}
+      onClose={onClose}
+    >
       {!policy && (
         <Field label={t('column.policy')} problem={form.problem('SnapshotPolicyName')} required>
           {(control) => <Input {...control} value={name} onChange={setName} autoFocus />}
@@ -106,6 +134,8 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
           {(control) => <Input {...control} value={count} onChange={setCount} />}
         </Field>
       </div>
+      {loss}
+      {notice}
     </FormDialog>
   )
 }
@@ -113,24 +143,34 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
 /** What a policy keeps beside its newest snapshots, and how often it proves one. */
 export function EditRetention({ id, policy, onClose }: Props & { policy: Policy }) {
   const t = useT()
-  const [fields, setFields] = useState({
-    KeepHourly: String(policy.KeepHourly),
-    KeepDaily: String(policy.KeepDaily),
-    KeepWeekly: String(policy.KeepWeekly),
-    ProveEvery: String(policy.ProveEvery),
+  const fieldsOf = (one: Policy) => ({
+    KeepHourly: String(one.KeepHourly),
+    KeepDaily: String(one.KeepDaily),
+    KeepWeekly: String(one.KeepWeekly),
+    ProveEvery: String(one.ProveEvery),
   })
-  const form = useForm('ModifyEtcdSnapshotRetention', {
-    InstanceId: id,
-    SnapshotPolicyName: policy.Name,
-    ...Object.fromEntries(Object.entries(fields).map(([name, text]) => [name, numberOf(text)])),
+  const [fields, setFields] = useState(fieldsOf(policy))
+  const numbers = Object.fromEntries(Object.entries(fields).map(([name, text]) => [name, numberOf(text)]))
+  const unchecked = useForm('ModifyEtcdSnapshotRetention', { InstanceId: id, SnapshotPolicyName: policy.Name, ...numbers })
+  const [form, notice] = useUnchanged(unchecked, {
+    opened: fieldsOf(policy),
+    read: async () => fieldsOf(await presentPolicy(id, policy)),
+    show: setFields,
   })
+  const [loss, isCounting] = useLoss(id, policy, form, numbers)
   const field = (name: keyof typeof fields) => (
     <Field label={t(`retention.${name}`)} problem={form.problem(name)}>
       {(control) => <Input {...control} value={fields[name]} onChange={(text) => setFields({ ...fields, [name]: text })} />}
     </Field>
   )
   return (
-    <FormDialog title={t('retention.title', { name: policy.Name })} form={form} submit={t('form.apply')} onClose={onClose}>
+    <FormDialog
+      title={t('retention.title', { name: policy.Name })}
+      form={form}
+      submit={t('form.apply')}
+      disabled={isCounting}
+      onClose={onClose}
+    >
       <p className="quiet">{t('retention.hint', { count: policy.MaxBackupCount })}</p>
       <div className="row">
         {field('KeepHourly')}
@@ -138,6 +178,8 @@ export function EditRetention({ id, policy, onClose }: Props & { policy: Policy 
         {field('KeepWeekly')}
         {field('ProveEvery')}
       </div>
+      {loss}
+      {notice}
     </FormDialog>
   )
 }

@@ -1,5 +1,6 @@
 // The policies of a user, a group or a role: attached and detached here, in force with the next request.
 
+import { useReadAll } from '../../api/lists'
 import { useRead } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Failure, Waiting } from '../../ui/States'
@@ -42,13 +43,13 @@ function useAttached(holder: Holder) {
 export function Attached({ holder, name }: { holder: Holder; name: string }) {
   const t = useT()
   const attached = useAttached(holder)
-  const all = useRead('ListPolicies', { Page: 1, Rp: 200 }).data?.List ?? []
+  const all = useReadAll('ListPolicies', {}).data?.List ?? []
   if (attached.isPending) return <Waiting />
   if (!attached.data) return <Failure error={attached.error} retry={() => void attached.refetch()} />
   return (
     <Links
       title={t('attached.title')}
-      none={t('attached.none')}
+      none={t(holder.kind === 'User' ? 'attached.noneDirect' : 'attached.none')}
       linked={(attached.data.List ?? []).map((policy) => ({ id: policy.PolicyId, name: policy.PolicyName }))}
       all={all.map((policy) => ({ id: policy.PolicyId, name: policy.PolicyName, description: policy.Description }))}
       add={{
@@ -69,4 +70,34 @@ export function Attached({ holder, name }: { holder: Holder; name: string }) {
       }}
     />
   )
+}
+
+/** The policies that a user has through groups. They are changed on the group. */
+export function Inherited({ uin }: { uin: number }) {
+  const t = useT()
+  const read = useReadAll('ListGroupsForUser', { SubUin: uin })
+  if (read.isPending) return <Waiting />
+  if (!read.data) return <Failure error={read.error} retry={() => void read.refetch()} />
+  const groups = read.data.GroupInfo ?? []
+  return (
+    <section className="stack">
+      <h2>{t('attached.inherited')}</h2>
+      {groups.length === 0 && <p className="quiet">{t('attached.noGroups')}</p>}
+      <ul>
+        {groups.map(({ GroupId, GroupName }) => (
+          <li key={GroupId} className="wrap">
+            <strong>{GroupName}</strong> <GroupPolicies id={GroupId} />
+          </li>
+        ))}
+      </ul>
+    </section>
+  )
+}
+
+function GroupPolicies({ id }: { id: number }) {
+  const t = useT()
+  const attached = useAttached({ kind: 'Group', id })
+  if (attached.isPending) return t('common.loading')
+  if (!attached.data) return <Failure error={attached.error} retry={() => void attached.refetch()} />
+  return (attached.data.List ?? []).map(({ PolicyName }) => PolicyName).join(', ') || t('attached.none')
 }

@@ -1,4 +1,5 @@
 import { useState } from 'react'
+import { useReadAll } from '../../api/lists'
 import { useRead } from '../../api/queries'
 import type { GroupInfo } from '../../api/types'
 import { useT } from '../../i18n'
@@ -14,7 +15,7 @@ import { Listing } from './Listing'
 
 export function Groups() {
   const t = useT()
-  const groups = useRead('ListGroups', { Page: 1, Rp: 200 })
+  const groups = useReadAll('ListGroups', {})
   const [creating, setCreating] = useState(false)
   return (
     <>

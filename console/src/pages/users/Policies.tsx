@@ -1,14 +1,18 @@
+import { useState } from 'react'
+import { call } from '../../api/client'
+import { useReadAll } from '../../api/lists'
 import { useRead } from '../../api/queries'
 import type { StrategyInfo } from '../../api/types'
 import { useDraft, useOpened } from '../../drafts'
 import { useT } from '../../i18n'
 import { Code } from '../../ui/Copy'
-import { Field } from '../../ui/Field'
+import { Field, Group } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
 import { Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { useForm } from '../../ui/useForm'
+import { useUnchanged } from '../../ui/useUnchanged'
 import { Listing } from './Listing'
 
 /** A preset is there for every account and cannot be changed. */
@@ -23,7 +27,7 @@ const EXAMPLE = `{
 
 export function Policies() {
   const t = useT()
-  const policies = useRead('ListPolicies', { Page: 1, Rp: 200 })
+  const policies = useReadAll('ListPolicies', {})
   const [writing, setWriting] = useOpened<Omit<WriteProps, 'onClose'> | undefined>('policy', undefined)
   return (
     <>
@@ -83,10 +87,19 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
   const t = useT()
   const [name, setName] = useDraft('policy name', policy?.PolicyName ?? '')
   const [text, setText] = useDraft('policy document', document)
-  const form = useForm(policy ? 'UpdatePolicy' : 'CreatePolicy', {
+  const [present, setPresent] = useState<string>()
+  const unchecked = useForm(policy ? 'UpdatePolicy' : 'CreatePolicy', {
     ...(policy ? { PolicyId: policy.PolicyId } : { PolicyName: name.trim() }),
     PolicyDocument: text,
   })
+  const [form, notice] = useUnchanged(
+    unchecked,
+    policy && {
+      opened: document,
+      read: async () => (await call('GetPolicy', { PolicyId: policy.PolicyId })).PolicyDocument,
+      show: setPresent,
+    },
+  )
   const title = policy ? `${t('policy.edit')}: ${policy.PolicyName}` : t('policy.create')
   return (
     <FormDialog
@@ -106,6 +119,12 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
           <Textarea {...control} className="mono" rows={12} value={text} onChange={setText} spellCheck={false} />
         )}
       </Field>
+      {notice}
+      {present !== undefined && (
+        <Group label={t('policy.present')}>
+          <Code code={present} label={t('policy.present')} />
+        </Group>
+      )}
     </FormDialog>
   )
 }

@@ -1,5 +1,5 @@
 import { useState } from 'react'
-import { useRead } from '../../api/queries'
+import { useReadAll } from '../../api/lists'
 import type { RoleInfo } from '../../api/types'
 import { useT } from '../../i18n'
 import { Code, Copyable } from '../../ui/Copy'
@@ -10,7 +10,7 @@ import { Remaining, type Deleted } from './Remaining'
 
 export function Roles() {
   const t = useT()
-  const roles = useRead('DescribeRoleList', { Page: 1, Rp: 200 })
+  const roles = useReadAll('DescribeRoleList', {})
   const [deleted, setDeleted] = useState<Deleted>()
   return (
     <div className="stack">

@@ -20,8 +20,9 @@ export function Tester() {
   const users = useRead('ListUsers', {})
   const actions = Object.keys(useSchema().data?.['x-actions'] ?? {}).sort()
   const [fields, setFields] = useState({ user: '', action: 'DeleteEtcdInstance', instance: '', from: '' })
-  const [answer, setAnswer] = useState<TestUserAccessResponse>()
-  const [error, setError] = useState<unknown>()
+  // A result is shown only with the input that it is for, also if it arrives after that input has changed.
+  const [result, setResult] = useState<{ fields: typeof fields; answer?: TestUserAccessResponse; error?: unknown }>()
+  const { answer, error } = result?.fields === fields ? result : {}
   const set = (name: keyof typeof fields) => (value: string) => setFields({ ...fields, [name]: value })
   const all = users.data?.Data ?? []
   const user = all.find((one) => one.Name === fields.user) ?? all[0]
@@ -29,10 +30,12 @@ export function Tester() {
   if (!user) return users.isPending ? null : <Empty title={t('users.none')}>{t('users.noneHint')}</Empty>
   const submit = async (event: FormEvent) => {
     event.preventDefault()
-    setAnswer(undefined)
-    setError(undefined)
+    setResult(undefined)
     const more = given({ ResourceId: fields.instance.trim(), SourceIp: fields.from.trim() })
-    await call('TestUserAccess', { TargetUin: user.Uin, ActionName: fields.action, ...more }).then(setAnswer, setError)
+    await call('TestUserAccess', { TargetUin: user.Uin, ActionName: fields.action, ...more }).then(
+      (answer) => setResult({ fields, answer }),
+      (error: unknown) => setResult({ fields, error }),
+    )
   }
   return (
     <form className="card stack" onSubmit={submit}>

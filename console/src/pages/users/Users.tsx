@@ -6,7 +6,7 @@ import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input } from '../../ui/Input'
 import { given, useForm } from '../../ui/useForm'
-import { Attached } from './Attached'
+import { Attached, Inherited } from './Attached'
 import { CreatedAt } from './CreatedAt'
 import { KeyPairs, NewKey } from './KeyPairs'
 import { Listing } from './Listing'
@@ -35,6 +35,7 @@ export function Users() {
         details={(user) => (
           <div className="stack">
             <Attached holder={{ kind: 'User', uin: user.Uin }} name={user.Name} />
+            <Inherited uin={user.Uin} />
             <KeyPairs uin={user.Uin} />
           </div>
         )}

@@ -1,5 +1,6 @@
 // Who may do what with this account's instances: its users, groups, policies and roles.
 
+import { useMay } from '../../api/caller'
 import { useT } from '../../i18n'
 import { Tabs } from '../../ui/Tabs'
 import { Groups } from './Groups'
@@ -12,14 +13,18 @@ import { Users } from './Users'
 
 export function UsersPage() {
   const t = useT()
-  const tabs = [
-    { name: t('users.users'), content: <Users /> },
-    { name: t('users.groups'), content: <Groups /> },
-    { name: t('users.policies'), content: <Policies /> },
-    { name: t('users.roles'), content: <Roles /> },
-    { name: t('users.test'), content: <Tester /> },
-    { name: t('users.mine'), content: <KeyPairs /> },
+  const may = useMay()
+  const all = [
+    { name: t('users.users'), content: <Users />, needs: 'ListUsers' },
+    { name: t('users.groups'), content: <Groups />, needs: 'ListGroups' },
+    { name: t('users.policies'), content: <Policies />, needs: 'ListPolicies' },
+    { name: t('users.roles'), content: <Roles />, needs: 'DescribeRoleList' },
+    { name: t('users.test'), content: <Tester />, needs: 'TestUserAccess' },
+    { name: t('users.mine'), content: <KeyPairs />, needs: 'ListAccessKeys' },
   ]
+  // A user without any of these permissions gets the first tab's refusal.
+  const allowed = all.filter(({ needs }) => may(needs))
+  const tabs = allowed.length > 0 ? allowed : all.slice(0, 1)
   return (
     <>
       <div className="heading">
