@@ -138,7 +138,11 @@ export function Editor<T>(props: EditorProps<T>) {
 }
 
 /** The part of the configuration that `select` returns, as the subject of an `Editor`. */
-export function useConfigSubject<T>(config: Config, select: (config: Config) => T, show: (present: T) => void): Subject<T> {
+export function useConfigSubject<T>(
+  config: Config,
+  select: (config: Config) => T,
+  show: (present: T) => void,
+): Subject<T> {
   const { InstanceId } = useShownInstance()
   const read = async () => select(await call('DescribeEtcdConfiguration', { InstanceId }))
   return { opened: select(config), read, show }

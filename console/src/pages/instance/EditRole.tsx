@@ -41,7 +41,9 @@ export function EditRole({ id, role, onClose }: Props) {
   useConflict(form, async () => {
     void queries.invalidateQueries()
     if (isNew) return
-    const present = (await callAll('DescribeEtcdRoles', { InstanceId: id })).Roles?.find(({ Name }) => Name === role.Name)
+    const present = (await callAll('DescribeEtcdRoles', { InstanceId: id })).Roles?.find(
+      ({ Name }) => Name === role.Name,
+    )
     if (!present) return
     setSeen(present)
     setPermissions(present.Permissions)
@@ -90,7 +92,11 @@ function PermissionRow({ permission, problem, onChange, onRemove }: RowProps) {
   const isBase64 = permission.Encoding === 'base64'
   const Encoding = isBase64 ? 'base64' : null
   const changeScope = (Scope: string) =>
-    change(Scope === 'all' ? { Scope: 'prefix', Key: '', RangeEnd: null, Encoding: 'utf-8' } : { Scope, RangeEnd: null, Encoding })
+    change(
+      Scope === 'all'
+        ? { Scope: 'prefix', Key: '', RangeEnd: null, Encoding: 'utf-8' }
+        : { Scope, RangeEnd: null, Encoding },
+    )
   const hint = isBase64 ? t('cluster.base64') : undefined
   return (
     <div className="row">
@@ -110,7 +116,10 @@ function PermissionRow({ permission, problem, onChange, onRemove }: RowProps) {
             {...control}
             value={isAll ? 'all' : (permission.Scope ?? 'key')}
             onChange={changeScope}
-            choices={['prefix', 'key', 'range', 'onward', 'all'].map((value) => ({ value, label: t.word('scope', value) }))}
+            choices={['prefix', 'key', 'range', 'onward', 'all'].map((value) => ({
+              value,
+              label: t.word('scope', value),
+            }))}
           />
         )}
       </Field>
@@ -129,7 +138,12 @@ function PermissionRow({ permission, problem, onChange, onRemove }: RowProps) {
       {permission.Scope === 'range' && (
         <Field label={t('cluster.rangeEnd')} hint={hint} problem={problem('RangeEnd')}>
           {(control) => (
-            <Input {...control} value={permission.RangeEnd ?? ''} onChange={(RangeEnd) => change({ RangeEnd })} spellCheck={false} />
+            <Input
+              {...control}
+              value={permission.RangeEnd ?? ''}
+              onChange={(RangeEnd) => change({ RangeEnd })}
+              spellCheck={false}
+            />
           )}
         </Field>
       )}

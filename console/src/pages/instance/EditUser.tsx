@@ -39,7 +39,9 @@ export function EditUser({ id, user, roles, onClose }: Props) {
   useConflict(form, async () => {
     void queries.invalidateQueries()
     if (isNew) return
-    const present = (await callAll('DescribeEtcdUsers', { InstanceId: id })).Users?.find(({ Name }) => Name === user.Name)
+    const present = (await callAll('DescribeEtcdUsers', { InstanceId: id })).Users?.find(
+      ({ Name }) => Name === user.Name,
+    )
     if (!present || present.Roles.join('\n') === seen.Roles.join('\n')) return
     setSeen(present)
     setChosen(present.Roles)
@@ -55,7 +57,11 @@ export function EditUser({ id, user, roles, onClose }: Props) {
           {(control) => <Input {...control} value={name} onChange={setName} autoComplete="off" autoFocus />}
         </Field>
       )}
-      <Field label={t('auth.password')} hint={t(isNew ? 'cluster.passwordNew' : 'cluster.passwordKept')} problem={form.problem('Password')}>
+      <Field
+        label={t('auth.password')}
+        hint={t(isNew ? 'cluster.passwordNew' : 'cluster.passwordKept')}
+        problem={form.problem('Password')}
+      >
         {(control) => (
           <Input {...control} type="password" autoComplete="new-password" value={password} onChange={setPassword} />
         )}

@@ -41,7 +41,11 @@ export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }
       title: 'instance.monitoring',
       views: [
         { to: '/instances/$id/metrics', title: 'instance.metrics', shown: may('DescribeEtcdMetrics') },
-        { to: '/instances/$id/load', title: 'load.title', shown: mayRead('DescribeEtcdBusyKeys') || (isHosted && may('DescribeEtcdClients')) },
+        {
+          to: '/instances/$id/load',
+          title: 'load.title',
+          shown: mayRead('DescribeEtcdBusyKeys') || (isHosted && may('DescribeEtcdClients')),
+        },
         { to: '/instances/$id/logs', title: 'logs.title', shown: isHosted && may('DescribeEtcdMemberLog') },
       ],
     },

@@ -13,10 +13,13 @@ export function DeleteKey({ id, seen, onClose }: { id: string; seen: EtcdKey; on
   const change = useChange()
   const queries = useQueryClient()
   const remove = () =>
-    change('DeleteEtcdKey', { InstanceId: id, Key: seen.Encoded, ModRevision: seen.ModRevision }).catch((error: unknown) => {
-      if (isConflict(error)) void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[1] !== 'matches' })
-      throw error
-    })
+    change('DeleteEtcdKey', { InstanceId: id, Key: seen.Encoded, ModRevision: seen.ModRevision }).catch(
+      (error: unknown) => {
+        if (isConflict(error))
+          void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[1] !== 'matches' })
+        throw error
+      },
+    )
   return (
     <Confirm title={t('keys.delete')} action={t('keys.delete')} danger onConfirm={remove} onClose={onClose}>
       <p className="wrap">{t('keys.deleteHint', { key: printedKey(seen.Encoded) })}</p>

@@ -119,7 +119,11 @@ export function EditKey({ id, seen: opened, onCreated, onClose }: Props) {
         {seen && <Preview original={original} edited={previewed} encoding={encoding} />}
       </div>
       {seen !== opened && (
-        <Alert theme="info" role="status" message={t(seen?.ModRevision === 0 ? 'keys.deletedMeanwhile' : 'keys.changedMeanwhile')} />
+        <Alert
+          theme="info"
+          role="status"
+          message={t(seen?.ModRevision === 0 ? 'keys.deletedMeanwhile' : 'keys.changedMeanwhile')}
+        />
       )}
       {warning && <Alert theme="warning" role="alert" message={t('keys.brokenJson', { reason: warning })} />}
     </FormDialog>
@@ -129,7 +133,8 @@ export function EditKey({ id, seen: opened, onCreated, onClose }: Props) {
 /** The schema limits the length of the base64 text, which the user never sees. */
 function inBytes(problem: Problem | undefined, base64 = ''): Problem | undefined {
   if (problem?.rule !== 'tooLong') return problem
-  const max = bytes((Number(problem.values['max']) / 4) * 3)
+  const { max: characters } = problem.values
+  const max = bytes((Number(characters) / 4) * 3)
   return { ...problem, rule: 'tooLarge', values: { size: atob(base64).length, max } }
 }
 

@@ -10,7 +10,12 @@ import type { Policy } from './backups'
 const COUNTS = ['MaxBackupCount', 'KeepHourly', 'KeepDaily', 'KeepWeekly'] as const
 
 /** Returns the warning for the form, and whether the form must wait for it. */
-export function useLoss(id: string, policy: Policy | undefined, form: Form, typed: Record<string, unknown>): [ReactNode, boolean] {
+export function useLoss(
+  id: string,
+  policy: Policy | undefined,
+  form: Form,
+  typed: Record<string, unknown>,
+): [ReactNode, boolean] {
   const t = useT()
   const wanted = COUNTS.flatMap((name) => (typeof typed[name] === 'number' ? [[name, typed[name]] as const] : []))
   // The policy may have been raised since the dialog was opened, so the server is asked about every number.
