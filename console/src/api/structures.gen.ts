@@ -104,6 +104,8 @@ export interface EtcdAuditDropped {
 }
 
 export interface EtcdAuditRecord {
+  KeyName?: string | null
+  KeyIsPrefix?: boolean | null
   Time: string
   Action: string
   Outcome: string
@@ -270,6 +272,7 @@ export interface EtcdDeletedInstance {
   KeptUntil?: string | null
   QuarantinedIn?: string | null
   QuarantineMsg: string
+  DeletedAt?: string | null
 }
 
 export interface EtcdEvent {

@@ -30,7 +30,7 @@ export function Confirm(props: Props) {
   const [typed, setTyped] = useState('')
   const [busy, setBusy] = useState(false)
   const [error, setError] = useState<unknown>()
-  const ready = !disabled && (name === undefined || typed.trim() === name)
+  const ready = !disabled && (name === undefined || typed.trim() === name.trim())
   const submit = async (event: FormEvent) => {
     event.preventDefault()
     if (!ready || busy) return

@@ -111,6 +111,8 @@ structure! {
         "QuarantinedIn" quarantined_in: Option<String> => example("/var/lib/cetcd/runtime/aside/etcd-abcd1234/20261123T100000Z-0");
         /// Why it is quarantined. Empty without QuarantinedIn.
         "QuarantineMsg" quarantine_msg: String => example("no member serves, so the final snapshot cannot be taken");
+        /// When its deletion finished, RFC 3339 in UTC. Null once the task of the deletion has expired.
+        "DeletedAt" deleted_at: Option<String> => example("2026-11-23T10:00:05Z");
     }
 }
 
@@ -145,7 +147,7 @@ structure! {
     /// original instance, also if it was deleted. If it is unknown or belongs to another account, the defaults are three
     /// members in all subnets of the region's first VPC, with the snapshot's etcd version.
     in EtcdRestoreTarget {
-        /// Name of the new instance, 1 to 60 characters.
+        /// Name of the new instance, 1 to 60 characters. White space around it is removed.
         "Name" name: String => length(1, 60), example("restored");
         /// Code of the region to create the instance in. Default: the region of the request.
         "Region" region: Option<String> => length(0, 64), example("ap-guangzhou");

@@ -27,3 +27,4 @@ mod rows;
 pub(crate) mod rpc_methods;
 mod trimmed;
 pub(crate) mod undo;
+mod user_conditions;
