@@ -31,12 +31,13 @@ import type {
   EtcdHealthSummary,
   EtcdHistoryCoverage,
   EtcdImport,
+  EtcdImportedKeys,
   EtcdKey,
   EtcdKeyChange,
+  EtcdKeyDeletion,
   EtcdKeyDifference,
   EtcdKeyRange,
   EtcdKeyUndo,
-  EtcdPastRestore,
   EtcdKeyWrite,
   EtcdKeyspace,
   EtcdLease,
@@ -46,6 +47,7 @@ import type {
   EtcdMonitorSettings,
   EtcdOption,
   EtcdOwner,
+  EtcdPastRestore,
   EtcdPeerCredentials,
   EtcdPermission,
   EtcdPermissionBypass,
@@ -207,6 +209,7 @@ export interface AttachEtcdClusterRequest {
 export interface AttachEtcdClusterResponse {
   InstanceId: string
   FailedEndpoints?: string[] | null
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -455,12 +458,15 @@ export interface DeleteEtcdKeyRequest {
   AsPrefix?: boolean | null
   Unconditional?: boolean | null
   AllKeys?: boolean | null
+  OtherKeys?: EtcdKeyDeletion[] | null
+  ImportId?: number | null
   DryRun?: boolean | null
 }
 
 export interface DeleteEtcdKeyResponse {
   Revision?: number | null
   DeletedCount?: number | null
+  Imported?: EtcdImportedKeys | null
   RequestId: string
 }
 
@@ -626,11 +632,11 @@ export interface DescribeEtcdAttachmentResponse {
 }
 
 export interface DescribeEtcdAuditLogRequest {
+  InstanceId?: string | null
+  User?: string | null
   InstanceName?: string | null
   ActionName?: string | null
   KeyContains?: string | null
-  InstanceId?: string | null
-  User?: string | null
   OnlyChanges?: boolean | null
   Before?: string | null
   Limit?: number | null
@@ -930,10 +936,13 @@ export interface DescribeEtcdKeysRequest {
   Ranges?: EtcdKeyRange[] | null
   RangeLimit?: number | null
   Revision?: number | null
+  Packed?: boolean | null
+  FolderOffset?: number | null
 }
 
 export interface DescribeEtcdKeysResponse {
   Keys?: EtcdKey[] | null
+  PackedKeys?: string | null
   Prefixes?: string[] | null
   Count: number
   Searched?: number | null
@@ -1860,6 +1869,22 @@ export interface PauseEtcdInstanceResponse {
   RequestId: string
 }
 
+export interface RecordEtcdKeyImportRequest {
+  InstanceId: string
+  ImportId: number
+  Revisions?: number[] | null
+  CreatedCount?: number | null
+  UpdatedCount?: number | null
+  DeletedCount?: number | null
+  DryRun?: boolean | null
+}
+
+export interface RecordEtcdKeyImportResponse {
+  ChangeId?: string | null
+  KeyCount: number
+  RequestId: string
+}
+
 export interface RecoverEtcdInstanceRequest {
   InstanceId: string
   DryRun?: boolean | null
@@ -2045,10 +2070,10 @@ export interface SetEtcdKeyRequest {
 }
 
 export interface SetEtcdKeyResponse {
-  Imported?: { SkippedKeys: string[] } | null
   Revision?: number | null
   Lease?: string | null
   TtlSeconds?: number | null
+  Imported?: EtcdImportedKeys | null
   RequestId: string
 }
 
@@ -2056,6 +2081,8 @@ export interface SetEtcdRoleRequest {
   InstanceId: string
   Name: string
   Permissions: EtcdPermission[]
+  CreateOnly?: boolean | null
+  ExpectedPermissions?: EtcdPermission[] | null
   DryRun?: boolean | null
 }
 
@@ -2069,6 +2096,8 @@ export interface SetEtcdUserRequest {
   Name: string
   Password?: string | null
   Roles?: string[] | null
+  CreateOnly?: boolean | null
+  ExpectedRoles?: string[] | null
   DryRun?: boolean | null
 }
 
@@ -2410,6 +2439,7 @@ export interface Actions {
   MoveEtcdLeader: { request: MoveEtcdLeaderRequest; response: MoveEtcdLeaderResponse }
   OpenEtcdEventStream: { request: OpenEtcdEventStreamRequest; response: OpenEtcdEventStreamResponse }
   PauseEtcdInstance: { request: PauseEtcdInstanceRequest; response: PauseEtcdInstanceResponse }
+  RecordEtcdKeyImport: { request: RecordEtcdKeyImportRequest; response: RecordEtcdKeyImportResponse }
   RecoverEtcdInstance: { request: RecoverEtcdInstanceRequest; response: RecoverEtcdInstanceResponse }
   RedeemDeviceSignIn: { request: RedeemDeviceSignInRequest; response: RedeemDeviceSignInResponse }
   RedeemSignInCode: { request: RedeemSignInCodeRequest; response: RedeemSignInCodeResponse }

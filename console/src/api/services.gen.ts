@@ -137,6 +137,7 @@ export const CHANGES: ReadonlySet<string> = new Set([
   'ModifyEtcdSnapshotRetention',
   'MoveEtcdLeader',
   'PauseEtcdInstance',
+  'RecordEtcdKeyImport',
   'RecoverEtcdInstance',
   'RedeemDeviceSignIn',
   'RedeemSignInCode',

@@ -104,8 +104,6 @@ export interface EtcdAuditDropped {
 }
 
 export interface EtcdAuditRecord {
-  KeyName?: string | null
-  KeyIsPrefix?: boolean | null
   Time: string
   Action: string
   Outcome: string
@@ -127,6 +125,8 @@ export interface EtcdAuditRecord {
   Withheld?: boolean | null
   ActorName?: string | null
   InstanceName?: string | null
+  KeyName?: string | null
+  KeyIsPrefix?: boolean | null
 }
 
 export interface EtcdAutoCompactionSettings {
@@ -230,14 +230,6 @@ export interface EtcdChange {
   RolledBack?: boolean | null
 }
 
-export interface EtcdPastRestore {
-  Position: number
-  Time: string
-  SnapshotName: string
-  Revision: number
-  Summary: string
-}
-
 export interface EtcdClient {
   Address?: string | null
   Connections: number
@@ -332,6 +324,13 @@ export interface EtcdImportWarning {
   Message: string
 }
 
+export interface EtcdImportedKeys {
+  SkippedKeys: string[]
+  Revisions: number[]
+  ChangeId?: string | null
+  KeyCount: number
+}
+
 export interface EtcdKey {
   Key: string
   Encoded: string
@@ -366,6 +365,11 @@ export interface EtcdKeyChange {
   LeaseId?: string | null
   Value?: EtcdValue | null
   Previous?: EtcdValue | null
+}
+
+export interface EtcdKeyDeletion {
+  Key: string
+  ModRevision: number
 }
 
 export interface EtcdKeyDifference {
@@ -485,6 +489,14 @@ export interface EtcdOwner {
   Namespace: string
   Name?: string | null
   Retained: boolean
+}
+
+export interface EtcdPastRestore {
+  Position: number
+  Time: string
+  SnapshotName: string
+  Revision: number
+  Summary: string
 }
 
 export interface EtcdPeerCredentials {

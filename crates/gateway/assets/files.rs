@@ -13,14 +13,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"3f743800f10888c319bf463316fddef3""#,
+        etag: r#"W/"540bb5ef8c6640cf4f0b1ba55a5f1418""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"477a44482cb8b67ca20206b3f250a6da""#,
+        etag: r#"W/"74df74549f03bb25f49d7735a1261267""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"26974ca3bdf43e8c2b42325eb6e53ed2""#,
+        etag: r#"W/"925fcc456aa1a01be3f5944bad834666""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

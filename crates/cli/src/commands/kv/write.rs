@@ -134,6 +134,7 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
         as_prefix: keys.prefix.then_some(true),
         unconditional: Some(true),
         all_keys: key.is_empty().then_some(true),
+        ..Default::default()
     };
 
     let writer = if let Some(cluster) = AttachedCluster::find(client, &target.id) {
