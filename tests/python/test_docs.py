@@ -133,6 +133,16 @@ def test_every_alert_links_to_its_runbook():
     assert linked == re.findall(r"- alert: (\w+)", rules.lower()) and set(linked) <= anchors(ROOT / "docs/runbooks.md")
 
 
+def test_each_language_has_its_own_runbooks() -> None:
+    english, chinese = ((ROOT / "docs" / name).read_text() for name in ("runbooks.md", "runbooks.zh-CN.md"))
+    assert re.findall(r"[\u4e00-\u9fff]+", english) == ["简体中文"]
+    assert re.findall(r"{{.*|VALUE\w+", english) == []
+
+    conditions = re.findall(r"^### (\w+)\n\nAlert name", english, re.MULTILINE)
+    assert len(conditions) > 50
+    assert re.findall(r"^### (\w+)", chinese, re.MULTILINE) == conditions
+
+
 def test_the_site_builds_and_has_all_that_it_links_to(tmp_path):
     prepared("mdbook")
     subprocess.run([ROOT / "scripts/docs", "--site", tmp_path], check=True)
