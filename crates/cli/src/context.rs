@@ -3,7 +3,6 @@
 
 use std::{
     collections::BTreeMap,
-    env,
     path::{Path, PathBuf},
 };
 
@@ -11,6 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use cetcd_core::base::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
+pub use cetcd_text::non_empty_env_var;
 use cetcd_text::{Environment, TextError, limits, trim};
 use serde::{Deserialize, Serialize};
 
@@ -42,11 +42,6 @@ pub struct Context {
 pub struct Saved {
     pub current: Option<String>,
     pub contexts: BTreeMap<String, Context>,
-}
-
-/// The value of an environment variable, unless it is empty.
-pub fn non_empty_env_var(name: &str) -> Option<String> {
-    env::var(name).ok().map(|value| trim(&value).to_owned()).filter(|value| !value.is_empty())
 }
 
 /// The directory of this user's contexts and saved credentials.

@@ -1,14 +1,20 @@
 //! The global options, and the data directory and settings that they select on this machine.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Result, ensure};
-use cetcd_server::settings::{Flags, Settings, load_with_overrides, record};
+use cetcd_server::{
+    command::{DATA_DIRS, Installation, Output},
+    settings::Settings,
+};
 use clap::{ArgMatches, FromArgMatches, parser::ValueSource};
 
 use super::{
     arguments,
-    output::{self, Format, Ui},
+    output::{Format, Ui},
 };
 
 /// The global options, and what else every command gets.
@@ -52,12 +58,6 @@ pub struct Global {
     pub commit: Option<&'static str>,
 }
 
-/// The default data directories: one in the working directory, and that of the installed service.
-pub const DATA_DIRS: [&str; 2] = [".cetcd", "/var/lib/cetcd"];
-
-/// The settings of the installed service.
-pub const INSTALLED_CONFIG: &str = "/etc/cetcd/cetcd.toml";
-
 impl Global {
     /// Reads the global options of a parsed command line.
     pub fn from_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
@@ -93,46 +93,34 @@ impl Global {
         Ok(())
     }
 
-    /// The settings of the service on this machine: from `config` if given, otherwise those that it last started with.
-    /// This command's own `CETCD_…` variables override both.
+    /// The installation on this machine.
+    pub fn installation(&self) -> Installation<'_> {
+        Installation { dir: self.data_dir(), ui: &self.ui }
+    }
+
+    /// See [`Installation::settings`].
     pub fn settings(&self, config: Option<&Path>) -> Result<Settings> {
-        let dir = self.data_dir();
-        let problem = match config.map_or_else(|| record::read(&dir), |_| Ok(None)) {
-            Ok(Some(recorded)) => {
-                return load_with_overrides(
-                    recorded,
-                    std::env::vars_os(),
-                    Flags { data_dir: Some(dir), ..Flags::default() },
-                );
-            }
-            Ok(None) if config.is_some() || !dir.join(cetcd_server::serve::ADDRESS_FILE).exists() => None,
-            Ok(None) => Some("the service records them when it starts, and has not done so yet".to_owned()),
-            Err(error) => Some(format!("{error:#}")),
-        };
-        if let Some(problem) = problem {
-            output::inform!(
-                self.ui,
-                "warning: the service's settings are unknown: {problem}. Using {} and this shell's CETCD_… variables, \
-                 which may name another backup location. Pass --config FILE to choose the settings.",
-                self.installed_config().map_or("the defaults", |_| INSTALLED_CONFIG)
-            );
-        }
-        self.settings_from(config)
+        self.installation().settings(config)
     }
 
-    /// The settings from `config`, or from the package's file if the data directory is the package's.
+    /// See [`Installation::settings_from`].
     pub fn settings_from(&self, config: Option<&Path>) -> Result<Settings> {
-        let flags = Flags { data_dir: Some(self.data_dir()), ..Flags::default() };
-        cetcd_server::serve::load_settings(config.or(self.installed_config()), flags)
-    }
-
-    fn installed_config(&self) -> Option<&'static Path> {
-        Some(Path::new(INSTALLED_CONFIG)).filter(|file| self.data_dir() == Path::new(DATA_DIRS[1]) && file.exists())
+        self.installation().settings_from(config)
     }
 
     /// The data directory that was given, or else the first default that exists, or else `.cetcd`.
     pub fn data_dir(&self) -> PathBuf {
         let there = || DATA_DIRS.iter().map(PathBuf::from).find(|dir| dir.exists());
         self.data_dir.clone().or_else(there).unwrap_or_else(|| DATA_DIRS[0].into())
+    }
+}
+
+impl Output for Ui {
+    fn note(&self, text: fmt::Arguments<'_>) {
+        Ui::note(self, text);
+    }
+
+    fn write(&self, text: fmt::Arguments<'_>) -> Result<()> {
+        Ui::write(self, text)
     }
 }

@@ -37,7 +37,6 @@ mod permissions;
 mod progress;
 mod recovery;
 mod refusal;
-mod signals;
 mod similar;
 mod steps;
 mod titles;
@@ -50,6 +49,7 @@ mod wording;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cetcd_server::command::signals;
 use clap::{CommandFactory, Parser};
 
 use self::{

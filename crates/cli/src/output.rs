@@ -19,6 +19,7 @@ use cetcd_api::{
         RoleInfo, StrategyInfo, VersionInstance,
     },
 };
+pub use cetcd_core::base::visible::one_line;
 use cetcd_core::base::{shell::is_terminal_control, visible};
 use clap::ValueEnum;
 use comfy_table::{Table, presets::NOTHING};
@@ -48,11 +49,6 @@ pub fn sync_stdout() -> io::Result<()> {
 fn printable(text: &str) -> String {
     let escape = |part| visible::escape(part, |c| is_terminal_control(c) && !matches!(c, '\n' | '\t'));
     text.split("\r\n").map(escape).collect::<Vec<_>>().join("\r\n")
-}
-
-/// Escapes a value for a table cell or a labelled line, where a line end or a tab would imitate other rows or columns.
-pub fn one_line(text: &str) -> String {
-    visible::escape(text, is_terminal_control)
 }
 
 /// Prints a line of data with [`Ui::write`]. Unlike `println!`, it does not panic if the reader has exited.

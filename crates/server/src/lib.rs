@@ -10,6 +10,7 @@ pub mod archives;
 mod audit_copy;
 pub mod backup_credentials;
 pub mod bundle;
+pub mod command;
 mod container;
 pub mod copies;
 pub mod disks;

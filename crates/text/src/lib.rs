@@ -12,7 +12,9 @@ mod pem;
 mod source;
 mod syntax;
 mod toml;
+pub mod url;
 mod value;
+pub mod yaml;
 
 pub use chunks::Chunks;
 pub use encoding::decode;
@@ -22,4 +24,6 @@ pub use pem::{normalize_pem, read_pem};
 pub use source::{TextError, read, read_from, read_line_from};
 pub use syntax::{describe_confusable, explain_syntax};
 pub use toml::read_toml;
-pub use value::{PathError, expand_path, is_invisible, normalize_keyword, reveal_invisible, split_list, trim};
+pub use value::{
+    PathError, expand_path, is_invisible, non_empty_env_var, normalize_keyword, reveal_invisible, split_list, trim,
+};

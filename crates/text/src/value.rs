@@ -11,6 +11,11 @@ pub fn is_invisible(character: char) -> bool {
     is_format || character.is_control() || (character.is_whitespace() && character != ' ')
 }
 
+/// The value of an environment variable, unless it is empty.
+pub fn non_empty_env_var(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| trim(&value).to_owned()).filter(|value| !value.is_empty())
+}
+
 /// Removes spaces and invisible characters from both ends.
 pub fn trim(text: &str) -> &str {
     text.trim_matches(|character| character == ' ' || is_invisible(character))

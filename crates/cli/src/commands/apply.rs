@@ -7,7 +7,6 @@ mod meaning;
 mod networks;
 mod plan;
 mod scalar;
-pub mod syntax;
 mod unapplied;
 
 use std::{
@@ -31,6 +30,7 @@ use cetcd_api::{
 };
 use cetcd_client::{Document, Reply};
 use cetcd_core::{InstanceId, base::shell::quote, desired::external::VPC_ID};
+pub use cetcd_text::yaml as syntax;
 use serde::Serialize;
 use serde_json::{Map, Value};
 

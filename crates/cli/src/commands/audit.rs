@@ -1,33 +1,28 @@
-//! `cetcd audit`: lists and verifies the audit log. Commands that run on the server also write their audit records
-//! through this module.
+//! `cetcd audit`: lists and verifies the audit log.
 
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use cetcd_api::{Code, actions::DescribeEtcdAuditLogRequest, structures::EtcdAuditRecord};
 use cetcd_client::Reply;
-use cetcd_core::{
-    Clock, InstanceId,
-    base::{clock::SystemClock, shell::quote},
-    recorded::backup::Snapshot,
-};
+use cetcd_core::{InstanceId, base::shell::quote};
 use cetcd_service::{
     AuditOptions,
-    accounts::ROOT_ACCOUNT,
-    audit::{self, Dropped, HostAttempt, HostCommand},
+    audit::{self, Dropped, HostAttempt},
 };
 use clap::Subcommand;
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     Exit, Global,
     client::Client,
     declaration::{Audited, InstanceName, Invocation},
     exit,
-    output::{Format, Ui, cells, inform, say},
+    output::{Format, cells, inform, say},
 };
-use cetcd_server::{serve::AUDIT_FILE, system::SystemEntropy};
+pub use cetcd_server::command::audit::{record, record_snapshot};
+use cetcd_server::serve::AUDIT_FILE;
 
 /// The largest page of DescribeEtcdAuditLog.
 const MAX_PAGE_SIZE: usize = 100;
@@ -190,46 +185,13 @@ fn verify(global: &Global) -> Result<()> {
     exit::with_code(if checked.broken.is_empty() { Exit::Done } else { Exit::Failed })
 }
 
-/// Records a command that changed the state in `dir` or read secrets from it. A failure is only a warning, because
-/// these commands must work on a full disk.
-pub fn record(ui: &Ui, dir: &Path, name: &str, account: &str, parameters: Value) {
-    record_in_region(ui, dir, name, account, "", parameters);
-}
-
-/// Like [`record`], for a command about one snapshot.
-pub fn record_snapshot(ui: &Ui, dir: &Path, name: &str, snapshot: &Snapshot) {
-    let parameters = json!({ "InstanceId": snapshot.instance, "Name": snapshot.name });
-    record_in_region(ui, dir, name, &snapshot.account, &snapshot.region, parameters);
-}
-
-fn record_in_region(ui: &Ui, dir: &Path, name: &str, account: &str, region: &str, parameters: Value) {
-    let (uid, login) = local_user();
-    let command = HostCommand { name, account, region, parameters, uid, login: &login };
-    if let Err(error) = command.record(&AuditOptions::new(dir.join(AUDIT_FILE)), &SystemEntropy, SystemClock.now()) {
-        inform!(ui, "warning: cannot record this command in the audit log in {}: {error}", dir.display());
-    }
-}
-
-fn local_user() -> (u32, String) {
-    let uid = rustix::process::getuid().as_raw();
-    let login =
-        ["SUDO_USER", "USER"].iter().find_map(|name| std::env::var(name).ok().filter(|login| !login.is_empty()));
-    (uid, login.unwrap_or_else(|| uid.to_string()))
-}
-
-/// Records that a command is about to change the state in `dir`, so that killing it cannot hide its effect. Keep the
-/// result until the command has finished. A failure is ignored, because [`record`] will warn about the same cause.
+/// Records that an audited command is about to change the state in `dir`. Keep the result until it has finished.
 pub fn record_attempt(dir: &Path, invoked: &Invocation<'_>) -> Option<HostAttempt> {
     invoked.declared::<Audited>()?;
     let [.., group, command] = invoked.path[..] else { return None };
-    let log = dir.join(AUDIT_FILE);
-    if !log.exists() {
-        return None;
-    }
 
     let given = |name| invoked.matches.try_get_one::<String>(name).ok().flatten();
     let parameters = json!({ "Account": given("account"), "SecretId": given("secret_id") });
-    let (name, (uid, login)) = (format!("{} {}", group.get_name(), command.get_name()), local_user());
-    let command = HostCommand { name: &name, account: ROOT_ACCOUNT, region: "", parameters, uid, login: &login };
-    command.record_attempt(&AuditOptions::new(log), &SystemEntropy, SystemClock.now()).ok()
+    let name = format!("{} {}", group.get_name(), command.get_name());
+    cetcd_server::command::audit::record_attempt(dir, &name, parameters)
 }

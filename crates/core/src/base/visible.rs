@@ -27,6 +27,11 @@ pub fn escape(text: &str, is_selected: impl Fn(char) -> bool) -> String {
     escaped
 }
 
+/// Escapes a value for a table cell or a labelled line, where a line end or a tab would imitate other rows or columns.
+pub fn one_line(text: &str) -> String {
+    escape(text, is_terminal_control)
+}
+
 /// Returns the value with escapes, or `None` if it can be read as it is. Spaces at the end of a line count as invisible,
 /// and the characters in `kept` do not. Backslashes are doubled, so different values never get the same escaped form.
 pub fn escaped_value(value: &[u8], kept: &[char]) -> Option<String> {

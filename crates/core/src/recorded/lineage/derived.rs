@@ -1,6 +1,7 @@
-//! Converts the branches of earlier releases when they are read. No stored object is rewritten.
+//! The branches whose ID is derived from the status: `{cluster}-{last recovery}-{accepted losses}-{1 after a loss}`.
 //!
-//! Those releases derived an ID from the status: `{cluster}-{last recovery}-{accepted losses}-{1 after a loss}`.
+//! A cluster has such a branch until it first forks. Earlier releases had no others, and their labels are converted
+//! when they are read. No stored object is rewritten.
 
 use serde::Deserialize;
 

@@ -28,6 +28,7 @@ use cetcd_recovery::{
     tenure::possible_clone_message,
 };
 use cetcd_server::{
+    command::INSTALLED_CONFIG,
     serve::{ADDRESS_FILE, CREDENTIALS_PENDING_FILE},
     settings::Settings,
     state::{DataDir, moved::DataDirProcesses, open_existing, shared},
@@ -53,7 +54,6 @@ use crate::{
         user::{self, User},
         wording,
     },
-    global::INSTALLED_CONFIG,
     output::inform,
 };
 

@@ -11,12 +11,12 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_host::files::{ignore_not_found, private_dir, write_private};
+use cetcd_server::command::{DATA_DIRS, INSTALLED_CONFIG};
 
 use crate::{
     Global,
     client::Client,
     commands::store::user::User,
-    global::{DATA_DIRS, INSTALLED_CONFIG},
     output::{Ui, inform},
 };
 

@@ -25,10 +25,12 @@ const MERGE_KEY: &str = "<<";
 pub struct ManifestError {
     /// Counted from 1.
     pub line: usize,
+    /// What is wrong there.
     pub problem: String,
 }
 
 impl ManifestError {
+    /// The error for `problem` on `line`.
     pub fn at_line(line: usize, problem: impl Into<String>) -> Self {
         Self { line, problem: problem.into() }
     }
@@ -51,23 +53,33 @@ impl From<ScanError> for ManifestError {
 /// A value, and the line on which it starts.
 #[derive(Debug, Clone)]
 pub struct Node {
+    /// Counted from 1.
     pub line: usize,
+    /// The value itself.
     pub content: Content,
 }
 
+/// The kinds of value.
 #[derive(Debug, Clone)]
 pub enum Content {
+    /// `null`, `~` or nothing.
     Null,
+    /// Any other scalar.
     Text(Rc<str>),
+    /// A sequence.
     List(Rc<[Node]>),
+    /// A mapping, with `<<` resolved.
     Mapping(Rc<[Entry]>),
 }
 
 /// A key of a mapping, with its line and its value.
 #[derive(Debug, Clone)]
 pub struct Entry {
+    /// Counted from 1.
     pub line: usize,
+    /// The key, which is unique in its mapping.
     pub key: Rc<str>,
+    /// The value.
     pub value: Node,
 }
 
