@@ -15,7 +15,7 @@ mod attach;
 pub mod audit;
 mod auth;
 mod background;
-pub mod container;
+mod container;
 mod contexts;
 mod create;
 mod credentials;

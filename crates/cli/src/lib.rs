@@ -49,11 +49,12 @@ mod wording;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cetcd_container::conversion;
 use cetcd_server::command::signals;
 use clap::{CommandFactory, Parser};
 
 use self::{
-    commands::{Command, audit, container::conversion, shutdown},
+    commands::{Command, audit, shutdown},
     declaration::Invocation,
     exit::Exit,
     global::Global,

@@ -1,212 +1,163 @@
-//! `cetcd serve` in container mode. See `docs/design/processes.md#in-a-container`.
-//!
-//! This process is the container's PID 1. It runs the service as a child, reaps orphans, and stops everything at
-//! SIGTERM.
+//! `cetcd serve` in container mode: gives [`cetcd_container`] the commands and the client that its first start uses.
 
-mod change;
-pub mod conversion;
-mod first_start;
-pub mod key_copy;
-mod obstacles;
-mod old_data;
-mod progress;
-mod root_password;
-mod source;
-mod variables;
-mod volume;
+use std::sync::Arc;
 
-use std::{
-    path::Path,
-    process::Command,
-    thread::{self, JoinHandle},
-    time::Duration,
+use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    Code,
+    actions::{
+        DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, DescribeEtcdInternetRequest,
+        ModifyEtcdAttributeRequest,
+    },
 };
+use cetcd_client::{Document, Reply};
+use cetcd_container::{Commands, Import, Session, SettingChange};
+use cetcd_server::settings::Settings;
+use clap::Parser;
+use serde_json::Value;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use cetcd_server::{
-    settings::{ContainerAuth, Settings},
-    state::moved::DataDirProcesses,
+use super::{
+    Command, create,
+    kv::connection,
+    settings::{self, compaction_settings},
 };
-use rustix::process::{Pid, WaitOptions, WaitStatus};
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    time::{Instant, interval},
-};
-
-use self::{
-    first_start::FirstStart,
-    obstacles::StartupProblems,
-    progress::{FirstStartProgress, Stage},
-    root_password::PasswordRecord,
-    variables::{Target, Variable, VariableReview},
-};
-use super::{auth, kv::connection};
 use crate::{
-    Global,
-    output::{Ui, inform},
-    password,
-    signals::stop_signal,
+    Arguments, Global,
+    change::{Wait, change_or_join, tasks},
+    client::{Client, is_refusal},
+    names,
 };
 
-/// Set for the child, which runs the service itself.
-const SUPERVISED_VARIABLE: &str = "_CETCD_SUPERVISED";
-/// The pause before a crashed service is started again. Members keep serving meanwhile.
-const RESTART_DELAY: Duration = Duration::from_secs(3);
-/// How often the first start and a pending restart are checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of attempts to stop. `cetcd shutdown` may be stopping the same processes, and holds their lock until it
-/// has finished.
-const STOP_ATTEMPTS: usize = 25;
-
-/// Whether this `serve` must supervise another one.
-pub fn is_supervisor(settings: &Settings) -> bool {
-    settings.container.is_enabled() && std::env::var_os(SUPERVISED_VARIABLE).is_none()
-}
+/// How long each step of the first start may take.
+const STEP_TIMEOUT: &str = "1h";
+/// How long one attempt waits for a change of the password.
+const PASSWORD_TIMEOUT_SECS: u64 = 60;
 
 /// Runs the container until SIGTERM or SIGINT, or until the service cannot start.
 pub fn run(global: &Global, settings: &Settings) -> Result<()> {
-    let ui = &global.ui;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-
-    // PID 1 receives no signal for which it has no handler, so install the handlers before any slow work.
-    let stop = runtime.block_on(async { stop_signal() })?;
-    let review = review_variables(settings, &variables::from_environment())?;
-    let mut obstacles = StartupProblems::check_mounts(settings)?;
-    if volume::is_unused(settings)? {
-        obstacles = obstacles.with_first_start_checks(settings, &review)?;
-    }
-    obstacles.require_none()?;
-
-    volume::prepare(settings)?;
-    let first_start = FirstStart::plan(global, settings, review)?;
-
-    let outcome = runtime.block_on(supervise(ui, &settings.data_dir, first_start, stop));
-    let stopped = stop_everything(ui, &settings.data_dir);
-    outcome.and(stopped)
-}
-
-/// Works out the effect of etcd's environment variables on a container with these settings.
-fn review_variables(settings: &Settings, variables: &[Variable]) -> Result<VariableReview> {
-    let container = &settings.container;
-    // An unusable password must not stop an existing instance.
-    let password = password::from_variable(auth::ROOT_PASSWORD_VARIABLE).unwrap_or_default();
-    let password = password.filter(|text| !text.is_empty() && container.client_auth == ContainerAuth::Password);
-
-    let name = container.name.as_deref().context("container mode is off")?;
-    Ok(VariableReview::new(
-        variables,
-        Target { name, password: password.as_deref(), imports: container.import.is_some() },
-    ))
-}
-
-async fn supervise(ui: &Ui, dir: &Path, first_start: FirstStart, stop: impl Future<Output = ()>) -> Result<()> {
-    let mut stop = std::pin::pin!(stop);
-    let mut exits = signal(SignalKind::child())?;
-    let mut ticks = interval(POLL_INTERVAL);
-
-    let mut service = Some(start_service()?);
-    let mut restart_at = Instant::now();
-    let mut setup = Some(thread::Builder::new().name("first-start".to_owned()).spawn(move || first_start.run())?);
-
-    loop {
-        tokio::select! {
-            biased;
-            () = &mut stop => return Ok(()),
-            _ = exits.recv() => {}
-            _ = ticks.tick() => {}
-        }
-
-        if let Some(status) = reap(service) {
-            if status.exit_status() == Some(0) {
-                return Ok(());
-            }
-            if !DataDirProcesses::find(dir)?
-                .processes_to_stop()
-                .any(cetcd_runtime_process::residents::DataDirProcess::is_member)
-            {
-                bail!("the service exited, and no member is running. The cause is in the lines above");
-            }
-            inform!(ui, "warning: the service exited, and will be restarted. The members keep serving.");
-            service = None;
-            restart_at = Instant::now() + RESTART_DELAY;
-        }
-
-        if service.is_none() && Instant::now() >= restart_at {
-            service = start_service().inspect_err(|error| inform!(ui, "warning: {error:#}")).ok();
-            restart_at = Instant::now() + RESTART_DELAY;
-        }
-
-        if let Some(finished) = setup.take_if(|thread| JoinHandle::is_finished(thread)) {
-            finished.join().map_err(|_| anyhow!("the first start crashed"))??;
-        }
-    }
-}
-
-/// Starts this command again as the service. [`reap`] waits for it.
-fn start_service() -> Result<Pid> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(std::env::args_os().skip(1));
-    command.env(SUPERVISED_VARIABLE, "1");
-    // The service compares the variable with root's password, so pass it the cleaned value that the commands use.
-    command.env(
-        auth::ROOT_PASSWORD_VARIABLE,
-        password::from_variable(auth::ROOT_PASSWORD_VARIABLE).ok().flatten().unwrap_or_default(),
-    );
-
-    let child = command.spawn().context("cannot start the service")?;
-    Ok(Pid::from_child(&child))
-}
-
-/// Reaps every child that has exited. Returns the status of `service` if it is among them.
-fn reap(service: Option<Pid>) -> Option<WaitStatus> {
-    let mut found = None;
-    while let Ok(Some((pid, status))) = rustix::process::wait(WaitOptions::NOHANG) {
-        if Some(pid) == service {
-            found = Some(status);
-        }
-    }
-    found
-}
-
-/// Does the work of `cetcd shutdown`, so the next start reports a planned stop.
-fn stop_everything(ui: &Ui, dir: &Path) -> Result<()> {
-    let stop = || {
-        let host = DataDirProcesses::find(dir)?;
-        // A service that has just been started holds no lock yet, and has started nothing.
-        if host.services.is_empty() && host.processes_to_stop().next().is_none() {
-            return Ok(());
-        }
-        host.stop().map(|_| inform!(ui, "Stopped the service and its members."))
-    };
-
-    for _ in 1..STOP_ATTEMPTS {
-        if stop().is_ok() {
-            return Ok(());
-        }
-        thread::park_timeout(POLL_INTERVAL);
-    }
-    stop()
+    let unattended = Global { data_dir: Some(settings.data_dir.clone()), endpoint: None, yes: true, ..global.clone() };
+    cetcd_container::run(Arc::new(global.ui.clone()), Box::new(CommandLine(unattended)), settings)
 }
 
 /// Makes a linearizable read through the listener that other containers use. It needs no running service.
 pub fn check_health(settings: &Settings) -> Result<()> {
-    let range = settings.internet.public_range()?.filter(|_| settings.container.is_enabled());
-    let range = range.context("--health-check needs container mode. Set CETCD_CONTAINER_NAME")?;
-    // After an import, the port opens before the member advertises it.
-    ensure!(
-        FirstStartProgress::from_settings(settings).read()? == Stage::Served,
-        "the first start has not finished. See the container's log"
-    );
-    ensure!(
-        !PasswordRecord::from_settings(settings).is_pending()?,
-        "the changed {} has not been applied yet. See the container's log",
-        auth::ROOT_PASSWORD_VARIABLE
-    );
-
-    let address = range.address.filter(|address| !address.is_unspecified()).unwrap_or([127, 0, 0, 1].into());
-    let endpoint = format!("http://{}", std::net::SocketAddr::new(address, range.first));
+    let endpoint = cetcd_container::health_endpoint(settings)?;
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let read = runtime.block_on(connection::check_linearizable_read(&endpoint, None));
     read.with_context(|| format!("a read through {endpoint} failed. See the container's log and `cetcd status`"))
+}
+
+/// Runs commands with these global options.
+struct CommandLine(Global);
+
+impl CommandLine {
+    fn run(&self, words: &[&str]) -> Result<()> {
+        let parsed = Arguments::try_parse_from(["cetcd"].iter().chain(words))?;
+        parsed.command.run(&self.0)
+    }
+}
+
+impl Commands for CommandLine {
+    fn connect(&self) -> Result<Box<dyn Session>> {
+        Ok(Box::new(ApiSession(Client::open(&self.0)?)))
+    }
+
+    fn import_accepting_loss(&self, import: &Import<'_>) -> Result<()> {
+        let path = import.path.to_string_lossy();
+        let version = import.version.as_ref().map(|version| format!("--version={version}"));
+        let quota = import.quota.map(|bytes| SettingChange::Quota(bytes).flags()).unwrap_or_default();
+
+        let mut words = vec!["import", &path, "--new", import.name, "--timeout", STEP_TIMEOUT];
+        words.extend(["--size", "1", "--no-tls", "--client-auth", import.client_auth.as_str()]);
+        words.push("--accept-loss");
+        words.extend(version.iter().chain(&quota).map(String::as_str));
+        self.run(&words)
+    }
+
+    fn await_idle(&self, id: &str) -> Result<()> {
+        self.run(&["wait", id, "--for", "idle", "--timeout", STEP_TIMEOUT])
+    }
+
+    fn change_settings(&self, id: &str, flags: &[String]) -> Result<()> {
+        let words = ["cetcd", "settings", id, "--timeout", STEP_TIMEOUT];
+        let parsed = Arguments::try_parse_from(words.into_iter().chain(flags.iter().map(String::as_str)))?;
+        // The command itself would print all settings into the container's log.
+        let Command::Settings(wanted) = &parsed.command else { bail!("`cetcd settings` was not recognized") };
+        settings::apply(&Client::open(&self.0)?, wanted).map(drop)
+    }
+
+    fn is_refused_setting(&self, error: &anyhow::Error) -> bool {
+        is_refusal(error, Code::InvalidParameterParam) || is_refusal(error, Code::OperationDenied)
+    }
+
+    fn protect(&self, id: &str) -> Result<()> {
+        self.run(&["protect", id])
+    }
+
+    fn open(&self, id: &str, networks: &str) -> Result<()> {
+        self.run(&["internet", "enable", id, "--allow", networks, "--timeout", STEP_TIMEOUT])
+    }
+
+    fn delete(&self, id: &str) -> Result<()> {
+        self.run(&["delete", id, "--no-final-snapshot"])
+    }
+}
+
+struct ApiSession(Client);
+
+impl Session for ApiSession {
+    fn find_instance(&self, name: &str) -> Result<Option<String>> {
+        let all = names::instances(&self.0)?;
+        Ok(all.iter().find(|one| one.name == name).map(|one| one.instance_id.clone()))
+    }
+
+    fn create(&self, name: &str, parameters: Value) -> Result<String> {
+        let request = create::fill_in_defaults(&self.0, Document::new(serde_json::from_value(parameters)?))?;
+        let reply = self.0.call(&request).with_context(|| format!("cannot create the instance {name}"))?;
+        Ok(reply.instance_id.clone())
+    }
+
+    fn missing_changes(&self, id: &str, changes: &[(String, SettingChange)]) -> Vec<(String, SettingChange)> {
+        let Ok(actual) = self.0.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() }) else {
+            return changes.to_vec();
+        };
+        changes.iter().filter(|(_, change)| !is_applied(change, &actual)).cloned().collect()
+    }
+
+    fn modify_or_join(&self, id: &str, request: &ModifyEtcdAttributeRequest) -> Result<()> {
+        change_or_join(&self.0, id, "modify_attribute", request, &Wait::at_most(PASSWORD_TIMEOUT_SECS))
+    }
+
+    fn is_changing(&self, id: &str) -> Result<bool> {
+        let all = tasks(&self.0, id)?;
+        Ok(all.iter().any(|task| task.life_state == "process" && task.task_type != "create_snapshot"))
+    }
+
+    fn is_open_or_protected(&self, id: &str) -> Result<bool> {
+        let internet = self.0.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
+        let is_protected = self.0.instance(id)?.deletion_protection == Some(true);
+        Ok(internet.enabled || is_protected)
+    }
+
+    fn delete_backups_with_instance(&self, id: &str) -> Result<()> {
+        let request =
+            ModifyEtcdAttributeRequest { instance_id: id.into(), enable_delete_cos: Some(true), ..Default::default() };
+        self.0.call(&request).map(drop)
+    }
+}
+
+/// Whether the instance's configuration already has `change`.
+fn is_applied(change: &SettingChange, actual: &Reply<DescribeEtcdConfigurationResponse>) -> bool {
+    match change {
+        SettingChange::Number { parameter, value, .. } => actual.json()[*parameter] == *value,
+        SettingChange::History(kept) if kept == "all" => {
+            actual.auto_compaction_settings.is_none() && actual.history_budget != Some(true)
+        }
+        SettingChange::History(kept) => actual.auto_compaction_settings.as_ref() == Some(&compaction_settings(kept)),
+        SettingChange::Quota(bytes) => actual.quota_bytes >= *bytes,
+        SettingChange::Option { name, value } => {
+            actual.options.iter().flatten().any(|option| option.name == *name && option.value == *value)
+        }
+    }
 }

@@ -121,10 +121,10 @@ pub fn run(global: &Global, wanted: &Serve) -> Result<()> {
     restart_with_fixed_malloc_thresholds();
     let start = Start::of_process(config, &flags);
     let settings = serve::load_settings(config, flags)?;
-    if container::is_supervisor(&settings) {
+    if cetcd_container::is_supervisor(&settings) {
         return container::run(global, &settings);
     }
-    container::conversion::warn_if_off(&global.ui, &settings);
+    cetcd_container::conversion::warn_if_off(&global.ui, &settings);
 
     let _log = log::start(&settings.log)?;
     if let Some(file) = &recorded {

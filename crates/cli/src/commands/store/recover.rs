@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use cetcd_backup::{ObjectStore, store::with_prefix};
 use cetcd_backup_storage::RecoveredFrom;
 use cetcd_cluster::ClusterClient;
+use cetcd_container::key_copy::KeyCopy;
 use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_recovery::{
     audit::AuditLogs,
@@ -29,7 +30,7 @@ use cetcd_store::{
 use super::{key_file_of, report::report, source::StoreSelector, wording};
 use crate::{
     Global,
-    commands::{audit, container::key_copy::KeyCopy},
+    commands::audit,
     output::{Ui, inform},
 };
 use cetcd_server::{

@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_cluster::ClusterClient;
+use cetcd_container::key_copy::KeyCopy;
 use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_recovery::tenure::possible_clone_message;
 use cetcd_service::accounts::ROOT_ACCOUNT;
@@ -21,7 +22,7 @@ use cetcd_store::{
 
 use crate::{
     Global,
-    commands::{audit, container::key_copy::KeyCopy},
+    commands::audit,
     output::{Ui, inform, say},
 };
 use cetcd_server::{

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use anyhow::Result;
+use cetcd_text::yaml::{self, Content, Node};
 
 use super::{Meaning, Source, Target, Variable, VariableReview};
-use crate::commands::apply::syntax::{self, Content, Node};
 
 const BITNAMI_DIR: &str = "/opt/bitnami/etcd/conf";
 /// Bitnami's image uses this file if it exists. Its older releases use the second name.
@@ -64,7 +64,7 @@ impl VariableReview {
 fn read_entries(path: &Path, described: &str) -> Result<Vec<Variable>> {
     let text = cetcd_text::read(path, cetcd_text::limits::SETTINGS)?;
     let mut entries = Vec::new();
-    let parsed = syntax::parse(&text, |document| {
+    let parsed = yaml::parse(&text, |document| {
         collect_entries(&document, &mut entries);
         Ok(())
     });

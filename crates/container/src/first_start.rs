@@ -1,21 +1,23 @@
 //! Creates or imports the container's instance through the API, and applies a changed password.
 
-use std::{thread, time::Duration};
+use std::{sync::Arc, thread, time::Duration};
 
-use anyhow::{Context, Result, bail, ensure};
-use cetcd_api::{
-    Code,
-    actions::{DescribeEtcdConfigurationRequest, DescribeEtcdInternetRequest, ModifyEtcdAttributeRequest},
-};
-use cetcd_client::Document;
+use anyhow::{Context, Result, ensure};
 use cetcd_core::{base::shell::quote, desired::instance::MAX_RECOMMENDED_QUOTA_BYTES};
 use cetcd_etcd::versions::Installer;
-use cetcd_server::settings::Settings;
-use clap::Parser;
+use cetcd_server::{
+    command::{
+        Output,
+        password::{self, ROOT_PASSWORD_VARIABLE},
+    },
+    inform,
+    settings::Settings,
+};
 use serde_json::json;
 
 use super::{
     change::SettingChange,
+    commands::{Commands, Import, Session},
     obstacles::StartupProblems,
     old_data,
     progress::{FirstStartProgress, Stage},
@@ -23,32 +25,20 @@ use super::{
     source::ImportSource,
     variables::VariableReview,
 };
-use crate::{
-    Arguments, Global,
-    change::{Wait, change_or_join, tasks},
-    client::{Client, is_refusal},
-    commands::{Command, auth, create, settings},
-    names,
-    output::{Ui, inform},
-    password,
-};
 
 /// Docker may choose any private subnet at each `up`.
 const PRIVATE_NETWORKS: &str = "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10";
-/// How long each step of the first start may take.
-const STEP_TIMEOUT: &str = "1h";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// After this many attempts, the log says why the API cannot be used.
 const ATTEMPTS_BEFORE_WARNING: u32 = 600;
 /// The pause after a failure to apply a password. It doubles each time, up to [`MAX_RETRY_DELAY`].
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
-/// How long one attempt waits for a change of the password.
-const PASSWORD_TIMEOUT_SECS: u64 = 60;
 
 /// The remaining work of the first start.
 pub struct FirstStart {
-    global: Global,
+    ui: Arc<dyn Output>,
+    commands: Box<dyn Commands>,
     settings: Settings,
     name: String,
     progress: FirstStartProgress,
@@ -61,7 +51,12 @@ pub struct FirstStart {
 
 impl FirstStart {
     /// Makes the checks that need no service, so that a refusal leaves no store and no backups behind.
-    pub fn plan(global: &Global, settings: &Settings, review: VariableReview) -> Result<Self> {
+    pub fn plan(
+        ui: Arc<dyn Output>,
+        commands: Box<dyn Commands>,
+        settings: &Settings,
+        review: VariableReview,
+    ) -> Result<Self> {
         let container = &settings.container;
         let progress = FirstStartProgress::from_settings(settings);
         let stage = progress.read()?;
@@ -77,10 +72,9 @@ impl FirstStart {
             source = Some(checked.with_context(|| format!("cannot import {}", path.display()))?);
         }
 
-        let has_new_password = record_password(&global.ui, settings);
-        let global = Global { data_dir: Some(settings.data_dir.clone()), endpoint: None, yes: true, ..global.clone() };
+        let has_new_password = record_password(ui.as_ref(), settings);
         let name = container.name.clone().unwrap_or_default();
-        Ok(Self { global, settings: settings.clone(), name, progress, stage, source, review, has_new_password })
+        Ok(Self { ui, commands, settings: settings.clone(), name, progress, stage, source, review, has_new_password })
     }
 
     /// Waits for the service, and does what the container's variables ask for.
@@ -98,10 +92,10 @@ impl FirstStart {
         self.report_variables();
         if self.stage == Stage::Served {
             if let Err(error) = self.progress.write(Stage::Served) {
-                inform!(self.global.ui, "warning: {error:#}");
+                inform!(self.ui, "warning: {error:#}");
             }
             let (client, existing) = self.await_service();
-            self.warn_of_ignored_settings(&client, existing.as_deref());
+            self.warn_of_ignored_settings(client.as_ref(), existing.as_deref());
             return Ok(());
         }
 
@@ -110,9 +104,9 @@ impl FirstStart {
             (Stage::Imported, Some(id)) => self.protect_and_open(&id)?,
             // The instance was recovered or deleted, or an earlier start was stopped before it could record it.
             (Stage::New, existing @ Some(_)) | (Stage::Imported, existing) => {
-                self.warn_of_ignored_settings(&client, existing.as_deref());
+                self.warn_of_ignored_settings(client.as_ref(), existing.as_deref());
             }
-            (_, unfinished) => self.create_or_import(&client, unfinished)?,
+            (_, unfinished) => self.create_or_import(client.as_ref(), unfinished)?,
         }
         self.progress.write(Stage::Served)
     }
@@ -120,9 +114,9 @@ impl FirstStart {
     /// Retries until root has the variable's value. A failure must not stop an instance that serves, so it only keeps the
     /// container unhealthy.
     fn apply_password(&self) {
-        const VARIABLE: &str = auth::ROOT_PASSWORD_VARIABLE;
+        const VARIABLE: &str = ROOT_PASSWORD_VARIABLE;
 
-        let ui = &self.global.ui;
+        let ui = &self.ui;
         inform!(ui, "{VARIABLE} has changed since the last start. Applying it.");
 
         let mut delay = FIRST_RETRY_DELAY;
@@ -143,17 +137,16 @@ impl FirstStart {
         let request = root_password::request(&id)?;
 
         // An earlier start or attempt may have made the same request.
-        change_or_join(&client, &id, "modify_attribute", &request, &Wait::at_most(PASSWORD_TIMEOUT_SECS))?;
+        client.modify_or_join(&id, &request)?;
         // A password also joins tasks of other kinds, such as a restore.
-        let all = tasks(&client, &id)?;
-        let is_changing = all.iter().any(|task| task.life_state == "process" && task.task_type != "create_snapshot");
+        let is_changing = client.is_changing(&id)?;
         ensure!(!is_changing, "another change of {} has not finished", self.name);
 
         PasswordRecord::from_settings(&self.settings).settle(request.password.as_deref())
     }
 
     fn report_variables(&self) {
-        let ui = &self.global.ui;
+        let ui = &self.ui;
         let container = &self.settings.container;
         for warning in &self.review.warnings {
             inform!(ui, "warning: {warning}.");
@@ -167,8 +160,8 @@ impl FirstStart {
     }
 
     /// Warns of everything that only a first start would have applied or refused.
-    fn warn_of_ignored_settings(&self, client: &Client, id: Option<&str>) {
-        let ui = client.ui();
+    fn warn_of_ignored_settings(&self, client: &dyn Session, id: Option<&str>) {
+        let ui = &self.ui;
         let name = &self.name;
         let Some(id) = id else {
             return inform!(
@@ -196,9 +189,7 @@ impl FirstStart {
             );
         }
 
-        let actual = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() });
-        let is_applied = |change: &SettingChange| actual.as_ref().is_ok_and(|actual| change.is_applied_in(actual));
-        for (variable, change) in self.review.changes.iter().filter(|(_, change)| !is_applied(change)) {
+        for (variable, change) in client.missing_changes(id, &self.review.changes) {
             let flags = change.flags().join(" ");
             inform!(
                 ui,
@@ -208,11 +199,10 @@ impl FirstStart {
     }
 
     /// Returns a client, and the ID of the instance if it exists.
-    fn await_service(&self) -> (Client, Option<String>) {
+    fn await_service(&self) -> (Box<dyn Session>, Option<String>) {
         let ask = || {
-            let client = Client::open(&self.global)?;
-            let all = names::instances(&client)?;
-            let id = all.iter().find(|one| one.name == self.name).map(|one| one.instance_id.clone());
+            let client = self.commands.connect()?;
+            let id = client.find_instance(&self.name)?;
             anyhow::Ok((client, id))
         };
 
@@ -225,14 +215,14 @@ impl FirstStart {
         loop {
             match ask() {
                 Ok(found) => return found,
-                Err(error) => inform!(self.global.ui, "warning: cannot look up the instance {}: {error:#}", self.name),
+                Err(error) => inform!(self.ui, "warning: cannot look up the instance {}: {error:#}", self.name),
             }
             thread::park_timeout(POLL_INTERVAL * ATTEMPTS_BEFORE_WARNING);
         }
     }
 
     /// Creates or imports the instance. `unfinished` is the ID of the instance that an interrupted start left behind.
-    fn create_or_import(&self, client: &Client, unfinished: Option<String>) -> Result<()> {
+    fn create_or_import(&self, client: &dyn Session, unfinished: Option<String>) -> Result<()> {
         // A store may exist before the instance does, and the checks before the service started then skipped the
         // first-start problems.
         StartupProblems::check_mounts(&self.settings)?
@@ -259,52 +249,44 @@ impl FirstStart {
     }
 
     /// Creates the instance and returns its ID. If `is_complete` is false, the instance stays closed to clients.
-    fn create(&self, client: &Client, is_complete: bool) -> Result<String> {
+    fn create(&self, client: &dyn Session, is_complete: bool) -> Result<String> {
         let parameters = json!({
             "Name": self.name,
             "Size": 1,
             "ClientAuth": self.settings.container.client_auth.as_str(),
-            "RootPassword": password::new_from_variable(auth::ROOT_PASSWORD_VARIABLE)?,
+            "RootPassword": password::new_from_variable(ROOT_PASSWORD_VARIABLE)?,
             "AdvancedSettings": { "SecuritySettings": { "Https": false } },
             "AllowedNetworks": is_complete.then(|| PRIVATE_NETWORKS.split(',').collect::<Vec<_>>()),
             "DeletionProtection": is_complete,
         });
-        let request = create::fill_in_defaults(client, Document::new(serde_json::from_value(parameters)?))?;
 
-        let reply = client.call(&request).with_context(|| format!("cannot create the instance {}", self.name))?;
-        inform!(client.ui(), "Creating the instance {} ({}).", self.name, reply.instance_id);
-        Ok(reply.instance_id.clone())
+        let id = client.create(&self.name, parameters)?;
+        inform!(self.ui, "Creating the instance {} ({id}).", self.name);
+        Ok(id)
     }
 
     /// Imports `source`, and returns the ID of the new instance.
     fn import(&self, source: &ImportSource) -> Result<String> {
         self.progress.write(Stage::Importing)?;
 
-        let path = source.path.to_string_lossy();
         let installed = cetcd_server::serve::versions(&self.settings)?.installed();
-        let version = source.compatible_version(installed).map(|version| format!("--version={version}"));
-        let quota = requested_quota(&self.review).map(|bytes| SettingChange::Quota(bytes).flags()).unwrap_or_default();
-        let mut words = vec!["import", &path, "--new", &self.name, "--timeout", STEP_TIMEOUT];
-        words.extend(["--size", "1", "--no-tls", "--client-auth", self.settings.container.client_auth.as_str()]);
+        let import = Import {
+            path: &source.path,
+            name: &self.name,
+            client_auth: self.settings.container.client_auth,
+            version: source.compatible_version(installed),
+            quota: requested_quota(&self.review),
+        };
         // `ImportSource::check` has refused each loss that the settings do not accept.
-        words.push("--accept-loss");
-        words.extend(version.iter().chain(&quota).map(String::as_str));
-        self.run_subcommand(&words).context("the import failed, and the next start will retry it")?;
+        self.commands.import_accepting_loss(&import).context("the import failed, and the next start will retry it")?;
 
         self.await_service().1.context("the imported instance was deleted")
     }
 
     /// Applies the limits and timers of etcd's variables.
     fn configure(&self, id: &str) -> Result<()> {
-        let ui = &self.global.ui;
-        let change_settings = |flags: &[String]| -> Result<()> {
-            let words = ["cetcd", "settings", id, "--timeout", STEP_TIMEOUT];
-            let parsed = Arguments::try_parse_from(words.into_iter().chain(flags.iter().map(String::as_str)))?;
-            // The command itself would print all settings into the container's log.
-            let Command::Settings(wanted) = &parsed.command else { bail!("`cetcd settings` was not recognized") };
-            settings::apply(&Client::open(&self.global)?, wanted).map(drop)
-        };
-        self.run_subcommand(&["wait", id, "--for", "idle", "--timeout", STEP_TIMEOUT])?;
+        let ui = &self.ui;
+        self.commands.await_idle(id)?;
 
         let changes = self.review.changes.iter();
         let (options, limits): (Vec<_>, Vec<_>) =
@@ -314,14 +296,14 @@ impl FirstStart {
         if !limits.iter().any(|(_, change)| matches!(change, SettingChange::History(_))) {
             flags.push("--keep-history=auto".to_owned());
         }
-        change_settings(&flags).context("cannot apply the limits, and the next start will retry that")?;
+        self.commands
+            .change_settings(id, &flags)
+            .context("cannot apply the limits, and the next start will retry that")?;
 
         for (variable, option) in options {
-            match change_settings(&option.flags()) {
+            match self.commands.change_settings(id, &option.flags()) {
                 // The etcd version of an imported instance may lack the option.
-                Err(error)
-                    if is_refusal(&error, Code::InvalidParameterParam) || is_refusal(&error, Code::OperationDenied) =>
-                {
+                Err(error) if self.commands.is_refused_setting(&error) => {
                     inform!(ui, "warning: {variable} has no effect: {error:#}");
                 }
                 result => result?,
@@ -334,40 +316,29 @@ impl FirstStart {
     }
 
     fn protect_and_open(&self, id: &str) -> Result<()> {
-        self.run_subcommand(&["protect", id])?;
-        self.run_subcommand(&["internet", "enable", id, "--allow", PRIVATE_NETWORKS, "--timeout", STEP_TIMEOUT])
+        self.commands.protect(id)?;
+        self.commands.open(id, PRIVATE_NETWORKS)
     }
 
     /// Deletes the instance of an unfinished import. Its backups are deleted too, so that retries cannot fill the
     /// backup storage.
-    fn delete_unfinished_import(&self, client: &Client, id: &str) -> Result<()> {
-        let internet = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
-        let is_protected = client.instance(id)?.deletion_protection == Some(true);
+    fn delete_unfinished_import(&self, client: &dyn Session, id: &str) -> Result<()> {
         ensure!(
-            !internet.enabled && !is_protected,
+            !client.is_open_or_protected(id)?,
             "the import of {id} is recorded as unfinished, but clients may have used it, so it was not replaced. To keep \
              it, delete the file container-instance in the key folder and in the data directory"
         );
-        inform!(client.ui(), "Replacing {id}, whose import was not finished.");
-        client.call(&ModifyEtcdAttributeRequest {
-            instance_id: id.into(),
-            enable_delete_cos: Some(true),
-            ..Default::default()
-        })?;
-        self.run_subcommand(&["delete", id, "--no-final-snapshot"])
-    }
-
-    fn run_subcommand(&self, words: &[&str]) -> Result<()> {
-        let parsed = Arguments::try_parse_from(["cetcd"].iter().chain(words))?;
-        parsed.command.run(&self.global)
+        inform!(self.ui, "Replacing {id}, whose import was not finished.");
+        client.delete_backups_with_instance(id)?;
+        self.commands.delete(id)
     }
 }
 
 /// Records this start's password variable, and returns whether it must be applied. This precedes the service, so that
 /// the container is never healthy with the old password. A full disk must not stop the start.
-fn record_password(ui: &Ui, settings: &Settings) -> bool {
+fn record_password(ui: &dyn Output, settings: &Settings) -> bool {
     let warn = |error: &anyhow::Error| {
-        inform!(ui, "warning: cannot keep track of {}: {error:#}", auth::ROOT_PASSWORD_VARIABLE);
+        inform!(ui, "warning: cannot keep track of {ROOT_PASSWORD_VARIABLE}: {error:#}");
     };
     let record = PasswordRecord::from_settings(settings);
     let password = root_password::from_environment();

@@ -10,9 +10,10 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::snapshot_file::{self, DirectoryTarReader, Limits, Sink, Summary, find_database_in};
-use cetcd_server::settings::{Container, ContainerAuth};
-
-use crate::{commands::auth, password};
+use cetcd_server::{
+    command::password::{self, ROOT_PASSWORD_VARIABLE},
+    settings::{Container, ContainerAuth},
+};
 
 /// A source that may be imported.
 pub struct ImportSource {
@@ -78,11 +79,10 @@ fn open_with_shared_lock(database: &Path) -> Result<File> {
 /// Fails if the source has authentication on and root's password is wrong, because the import could then not finish.
 fn require_root_password(summary: &Summary) -> Result<()> {
     let Some(hash) = summary.root_password.as_ref().filter(|_| summary.auth_enabled) else { return Ok(()) };
-    let given = password::from_variable(auth::ROOT_PASSWORD_VARIABLE)?.unwrap_or_default();
+    let given = password::from_variable(ROOT_PASSWORD_VARIABLE)?.unwrap_or_default();
     ensure!(
         !matches!(bcrypt::verify(given, &hash.bcrypt), Ok(false)),
-        "it has authentication on, and {} is not the password of its user root",
-        auth::ROOT_PASSWORD_VARIABLE
+        "it has authentication on, and {ROOT_PASSWORD_VARIABLE} is not the password of its user root"
     );
     Ok(())
 }

@@ -1,10 +1,6 @@
 //! A setting of the instance that one of etcd's variables asks for.
 
-use cetcd_api::actions::DescribeEtcdConfigurationResponse;
-use cetcd_client::Reply;
 use cetcd_core::desired::options::QUOTA;
-
-use crate::commands::settings::compaction_settings;
 
 /// The disk size of a new instance, which cannot be reduced.
 const DEFAULT_DISK_GB: u64 = 20;
@@ -12,14 +8,26 @@ const DEFAULT_DISK_GB: u64 = 20;
 /// A change that `cetcd settings` can make.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingChange {
-    /// A limit or a timer, with its flag and its parameter in the API.
-    Number { flag: String, parameter: &'static str, value: u64 },
+    /// A limit or a timer.
+    Number {
+        /// Its flag, without the dashes.
+        flag: String,
+        /// Its parameter in the API.
+        parameter: &'static str,
+        /// The new value.
+        value: u64,
+    },
     /// A value of `--keep-history`.
     History(String),
     /// A quota above the default, in bytes.
     Quota(u64),
     /// One of etcd's options.
-    Option { name: String, value: String },
+    Option {
+        /// Its name.
+        name: String,
+        /// The new value.
+        value: String,
+    },
 }
 
 impl SettingChange {
@@ -41,21 +49,6 @@ impl SettingChange {
         match self {
             Self::Number { parameter, value, .. } if *parameter == wanted => Some(*value),
             _ => None,
-        }
-    }
-
-    /// Whether the instance's configuration already has this change.
-    pub fn is_applied_in(&self, actual: &Reply<DescribeEtcdConfigurationResponse>) -> bool {
-        match self {
-            Self::Number { parameter, value, .. } => actual.json()[*parameter] == *value,
-            Self::History(kept) if kept == "all" => {
-                actual.auto_compaction_settings.is_none() && actual.history_budget != Some(true)
-            }
-            Self::History(kept) => actual.auto_compaction_settings.as_ref() == Some(&compaction_settings(kept)),
-            Self::Quota(bytes) => actual.quota_bytes >= *bytes,
-            Self::Option { name, value } => {
-                actual.options.iter().flatten().any(|option| option.name == *name && option.value == *value)
-            }
         }
     }
 }

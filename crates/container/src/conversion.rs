@@ -3,7 +3,12 @@
 use std::{ffi::OsString, net::IpAddr};
 
 use anyhow::Result;
-use cetcd_server::settings::{Flags, Settings, load};
+use cetcd_server::{
+    command::Output,
+    inform,
+    settings::{Flags, Settings, load},
+};
+use cetcd_text::{non_empty_env_var, url};
 
 use super::{
     change::SettingChange,
@@ -11,11 +16,6 @@ use super::{
     review_variables,
     variables::{self, Variable},
     volume::is_image_with_etcd,
-};
-use crate::{
-    address,
-    context::non_empty_env_var,
-    output::{Ui, inform},
 };
 
 const NAME_VARIABLE: &str = "CETCD_CONTAINER_NAME";
@@ -34,7 +34,7 @@ pub fn explain_command(arguments: &[OsString]) -> Option<String> {
 }
 
 /// Warns if the image or the variables are meant for container mode, which is off.
-pub fn warn_if_off(ui: &Ui, settings: &Settings) {
+pub fn warn_if_off(ui: &dyn Output, settings: &Settings) {
     if settings.container.is_enabled() {
         return;
     }
@@ -92,7 +92,7 @@ fn try_startup_advice(problem: &str, flags: &[Variable]) -> Result<String> {
 
 /// Compose does not tell a container the name of its service, but etcd often advertises it.
 fn guess_name(all: &[Variable]) -> String {
-    let advertised = all.iter().filter(|one| one.name.contains("ADVERTISE")).map(|one| address::host(&one.value));
+    let advertised = all.iter().filter(|one| one.name.contains("ADVERTISE")).map(|one| url::host(&one.value));
     let mut names = advertised.filter(|host| *host != "localhost" && host.parse::<IpAddr>().is_err());
     names.find(|host| cetcd_pki::check_host_name(host).is_ok()).unwrap_or("etcd").to_owned()
 }

@@ -8,9 +8,10 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use cetcd_api::actions::ModifyEtcdAttributeRequest;
 use cetcd_host::files::write_private;
-use cetcd_server::settings::Settings;
-
-use crate::password::{self, ROOT_PASSWORD_VARIABLE};
+use cetcd_server::{
+    command::password::{self, ROOT_PASSWORD_VARIABLE},
+    settings::Settings,
+};
 
 const RECORD_FILE: &str = "container-password";
 /// The record of a start without the variable.

@@ -7,15 +7,18 @@ mod tests;
 use std::{collections::BTreeSet, path::Path};
 
 use cetcd_api::{Action, actions::ModifyEtcdSettings};
-use cetcd_core::desired::{
-    instance::MAX_RECOMMENDED_QUOTA_BYTES,
-    options::{EtcdOptions, MAX_QUOTA_BYTES, OPTIONS},
-    tuning::Tuning,
+use cetcd_core::{
+    base::visible::one_line,
+    desired::{
+        instance::MAX_RECOMMENDED_QUOTA_BYTES,
+        options::{EtcdOptions, MAX_QUOTA_BYTES, OPTIONS},
+        tuning::Tuning,
+    },
 };
+use cetcd_text::url;
 use jiff::SignedDuration;
 
 use super::change::SettingChange;
-use crate::{address, output::one_line};
 
 const PREFIX: &str = "ETCD_";
 /// Bitnami's image writes the variables with this prefix into etcd's configuration file.
@@ -485,11 +488,11 @@ fn is_tls(url: &str) -> bool {
 
 /// Whether only processes in the container's own network namespace reach this listener.
 fn is_local(url: &str) -> bool {
-    url.starts_with("unix:") || address::is_loopback(url)
+    url.starts_with("unix:") || url::is_loopback(url)
 }
 
 fn is_own_listener(url: &str) -> bool {
-    url.ends_with(":2379") && ["0.0.0.0", "::", ""].contains(&address::host(url))
+    url.ends_with(":2379") && ["0.0.0.0", "::", ""].contains(&url::host(url))
 }
 
 /// Translates etcd's periodic retention, in which a bare number means hours, for `--keep-history`.

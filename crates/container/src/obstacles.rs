@@ -5,7 +5,10 @@
 use std::{fmt, path::Path};
 
 use anyhow::Result;
-use cetcd_server::settings::{ContainerAuth, Settings};
+use cetcd_server::{
+    command::password::{self, ROOT_PASSWORD_VARIABLE},
+    settings::{ContainerAuth, Settings},
+};
 use rustix::fs::Access;
 
 use super::{
@@ -14,7 +17,6 @@ use super::{
     variables::VariableReview,
     volume,
 };
-use crate::{commands::auth, password};
 
 /// The host's directory for a project's keys and backups, as in `deploy/compose/compose.yaml`.
 const HOST_DIR: &str = "~/.cetcd-compose/${COMPOSE_PROJECT_NAME:?}";
@@ -156,8 +158,7 @@ fn quote_for_compose(value: &str) -> String {
 }
 
 fn password_problem(client_auth: ContainerAuth) -> Result<Option<&'static str>> {
-    let has_password =
-        password::from_variable(auth::ROOT_PASSWORD_VARIABLE)?.is_some_and(|password| !password.is_empty());
+    let has_password = password::from_variable(ROOT_PASSWORD_VARIABLE)?.is_some_and(|password| !password.is_empty());
     Ok(match (client_auth, has_password) {
         (ContainerAuth::Password, false) => Some(
             "set CETCD_ROOT_PASSWORD to the password of etcd's user root. To let clients in private networks connect \
