@@ -3,20 +3,18 @@
 //! A name such as `etcd-postgres` has the form of an ID. Such a text is an ID if an instance has that ID, and otherwise
 //! a name.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 use cetcd_api::{
     Record,
     actions::{DeleteEtcdInstanceRequest, DescribeEtcdDeletedInstancesRequest, DescribeEtcdInstancesRequest},
     structures::{Etcd, Filter},
 };
 use cetcd_client::Reply;
-use cetcd_core::{
-    Instance, InstanceId,
-    recorded::backup::{Outline, Snapshot},
-};
-use cetcd_store::{Store, records};
+use cetcd_core::InstanceId;
+use cetcd_store_admin::names::require_unique_id;
+pub use cetcd_store_admin::names::resolve_in_store;
 use cetcd_text::{normalize_keyword, reveal_invisible};
 use serde_json::{Map, Value};
 
@@ -153,14 +151,6 @@ pub fn use_name_if_unique(client: &Client, id: &str, name: &str) {
     }
 }
 
-/// The single ID that `name` matched, if any. Several are an error.
-fn require_unique_id(name: &str, mut ids: Vec<String>) -> Result<Option<String>> {
-    if ids.len() > 1 {
-        bail!("{} instances are named {name}. Use an ID instead: {}", ids.len(), ids.join(" or "));
-    }
-    Ok(ids.pop())
-}
-
 /// Lets `name` also stand for a deleted instance that has backups, if no existing instance has that name.
 pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
     let may_be_id = InstanceId::parse(name).is_some();
@@ -181,45 +171,6 @@ pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
         }
     }
     bind_name(client, name, ids).map(drop)
-}
-
-/// Resolves a name or an ID in the store itself, among all accounts and regions. An existing instance takes precedence
-/// over deleted ones that have backups.
-pub async fn resolve_in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
-    let as_id = InstanceId::parse(name);
-    if let Some(id) = &as_id
-        && store.get(&records::instance_key(id)).await?.is_some()
-    {
-        return Ok(id.clone());
-    }
-    let mut names = BTreeMap::new();
-    for entry in store.range(records::INSTANCES_PREFIX).await?.entries {
-        let instance: Instance = records::decode(&entry)?.value;
-        names.insert(instance.id, instance.spec.meta.name);
-    }
-    let mut ids: Vec<String> = names.iter().filter(|(_, own)| *own == name).map(|(id, _)| id.to_string()).collect();
-    if as_id.is_some() || ids.is_empty() {
-        let mut deleted: BTreeMap<InstanceId, Vec<Snapshot>> = BTreeMap::new();
-        for entry in store.range(records::SNAPSHOTS_PREFIX).await?.entries {
-            let snapshot: Snapshot = records::decode(&entry)?.value;
-            if !names.contains_key(&snapshot.instance) {
-                deleted.entry(snapshot.instance.clone()).or_default().push(snapshot);
-            }
-        }
-        if as_id.as_ref().is_some_and(|id| deleted.contains_key(id)) {
-            ids = vec![name.to_owned()];
-        } else if ids.is_empty() {
-            deleted
-                .retain(|_, snapshots| Outline::newest(snapshots.iter()).is_some_and(|outline| outline.name == name));
-            ids.extend(deleted.keys().map(ToString::to_string));
-        }
-    }
-    require_unique_id(name, ids)?.as_deref().and_then(InstanceId::parse).or(as_id).with_context(|| {
-        format!(
-            "no instance is named {name}. If the service has no record of it, use its ID, which is the name of its \
-             folder in backup storage"
-        )
-    })
 }
 
 /// Every instance in the region.

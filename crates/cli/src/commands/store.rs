@@ -6,37 +6,23 @@ mod discard_clone;
 mod prepare;
 mod recover;
 mod rehearse;
-mod report;
 mod rotate;
-mod source;
-mod user;
-mod wording;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use cetcd_core::base::shell::quote;
-use cetcd_core::{Clock, base::clock::SystemClock};
-use cetcd_service::accounts::ROOT_ACCOUNT;
-use cetcd_store::{
-    Store, migrate,
-    records::INSTANCES_PREFIX,
-    seal::MasterKey,
-    sqlite::SqliteStore,
-    state::{KEY_FILE, STORE_FILE, State},
+use cetcd_server::settings;
+use cetcd_store_admin::{
+    backup::{Copied, copy_key, copy_store},
+    migrate::{Migrated, migrate_store},
 };
 use clap::Subcommand;
-use serde_json::json;
 
-use super::audit;
 use crate::{
     Global,
     declaration::{Audited, OnHost},
-    output::{Ui, inform, say},
-};
-use cetcd_server::{
-    settings,
-    state::{self, Backend, DataDir, shared},
+    output::{inform, say},
 };
 
 /// Back up, restore or recover cetcd's own state (run on the server)
@@ -86,10 +72,9 @@ pub enum Stores {
 }
 
 pub fn run(global: &Global, command: &Stores) -> Result<()> {
-    let ui = &global.ui;
     global.reject_api_only_options()?;
     let command = match command.clone() {
-        Stores::Recover(options) if options.new_host => return recover::new_host::run(global, options),
+        Stores::Recover(options) if options.new_host => return recover::on_new_host(global, options),
         other => other,
     };
 
@@ -98,11 +83,10 @@ pub fn run(global: &Global, command: &Stores) -> Result<()> {
         return claim::run(global, options);
     }
 
-    let dir = global.data_dir();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         match command {
-            Stores::Backup { file, without_key } => backup(ui, &dir, &file, !without_key).await,
+            Stores::Backup { file, without_key } => backup(global, &file, !without_key).await,
             Stores::Restore(restore) => recover::restore(global, restore).await,
             Stores::Recover(recover) => recover::recover(global, recover).await,
             Stores::Rehearse(rehearse) => rehearse::run(global, rehearse).await,
@@ -110,7 +94,7 @@ pub fn run(global: &Global, command: &Stores) -> Result<()> {
             Stores::Claim(_) => unreachable!("it has a runtime of its own"),
             Stores::DiscardClone(discard) => Box::pin(discard_clone::run(global, discard)).await,
             Stores::Migrate { to_sqlite, to } => {
-                migrate(ui, &dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
+                migrate(global, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
             }
             Stores::Prepare(prepare) => Box::pin(prepare::run(global, prepare)).await,
             Stores::RotateKey(rotate) => rotate::run(global, rotate).await,
@@ -118,38 +102,14 @@ pub fn run(global: &Global, command: &Stores) -> Result<()> {
     })
 }
 
-/// The name of the key file that belongs to a backup: `FILE.key`.
-fn key_file_of(file: &Path) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(".key");
-    PathBuf::from(name)
-}
-
-async fn backup(ui: &Ui, dir: &Path, file: &Path, with_key: bool) -> Result<()> {
-    let state = state::open_existing(dir).await?;
-    let revision = match &state.backend {
-        Backend::Embedded(State { store, .. }) => {
-            let revision = store.copy_to(file).await?;
-            // Keep a local copy too, so that `store recover` without a file finds nothing older than this backup.
-            State::save_recovery_copy(store, dir).await?;
-            revision
-        }
-        Backend::Shared(_) => shared::copy_to(state.store.as_ref(), dir, file).await?,
-    };
-    audit::record(
-        ui,
-        dir,
-        "store backup",
-        ROOT_ACCOUNT,
-        json!({ "File": file.to_string_lossy(), "WithKey": with_key }),
-    );
-    let instances = state.store.range(INSTANCES_PREFIX).await?.entries.len();
-    state.close().await?;
+async fn backup(global: &Global, file: &Path, with_key: bool) -> Result<()> {
+    let ui = &global.ui;
+    let installation = global.installation();
+    let Copied { revision, instances } = Box::pin(copy_store(&installation, file, with_key)).await?;
     say!(ui, "{}", file.display())?;
     inform!(ui, "Copied the store at revision {revision}, with {instances} instances. Its secrets are encrypted.");
     if with_key {
-        let key = key_file_of(file);
-        MasterKey::load_existing(dir.join(KEY_FILE))?.save(&key)?;
+        let key = copy_key(&installation.dir, file)?;
         say!(ui, "{}", key.display())?;
         inform!(ui, "The key decrypts those secrets. Keep it apart from the copy.");
     }
@@ -157,41 +117,12 @@ async fn backup(ui: &Ui, dir: &Path, file: &Path, with_key: bool) -> Result<()> 
     Ok(())
 }
 
-async fn migrate(ui: &Ui, dir: &Path, to: Option<settings::Store>) -> Result<()> {
-    let dir = DataDir::claim(dir)?;
-    let (from, now) = (state::open_unguarded(&dir.path).await?, SystemClock.now());
-    let is_embedded = matches!(from.backend, Backend::Embedded(_));
-    if !is_embedded {
-        match shared::guard(&dir.path, &from.store).await {
-            // An interrupted migration is continued.
-            Ok(_) | Err(cetcd_store::Error::Migration(_)) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    let count = if let Some(to) = &to {
-        if is_embedded {
-            shared::claim_members_if_here(&from.store, &dir.path).await?;
-        }
-        migrate::migrate(&from.store, &shared::connect(to).await?, now).await?
-    } else {
-        ensure!(!is_embedded, "the store in {} already uses SQLite", dir.path.display());
-        let to = SqliteStore::open(dir.path.join(STORE_FILE))?;
-        let count = migrate::migrate(&from.store, &to, now).await?;
-        to.close().await?;
-        count
-    };
-    shared::save_store_settings(&dir.path, to.as_ref())?;
-    audit::record(
-        ui,
-        &dir.path,
-        "store migrate",
-        ROOT_ACCOUNT,
-        json!({ "To": if to.is_some() { "etcd" } else { "SQLite" } }),
-    );
-    from.close().await?;
+async fn migrate(global: &Global, to: Option<settings::Store>) -> Result<()> {
+    let ui = &global.ui;
+    let Migrated { count, key_file } = Box::pin(migrate_store(&global.installation(), to.as_ref())).await?;
     inform!(ui, "Moved {count} records. The service will no longer start on the old store. Next: cetcd serve");
     if to.is_some() {
-        inform!(ui, "Other control planes need the same --store and a copy of {}.", dir.path.join(KEY_FILE).display());
+        inform!(ui, "Other control planes need the same --store and a copy of {}.", key_file.display());
     }
     Ok(())
 }

@@ -7,15 +7,12 @@ use cetcd_recovery::{
     files::{DiskFiles, HostFiles},
     recover::{Refusal, writers},
 };
-use cetcd_server::{settings::Settings, state::members, storage};
+use cetcd_server::{command::Output, inform, settings::Settings, state::members, storage};
 use cetcd_store::state::recover;
 
 use crate::{
-    commands::store::{
-        source::{StoreSelector, location_for_prefix},
-        wording::{self, format_utc},
-    },
-    output::{Ui, inform},
+    source::{StoreSelector, location_for_prefix},
+    wording::{self, format_utc},
 };
 
 /// The inputs for choosing a location.
@@ -34,7 +31,7 @@ impl LocationSearch<'_> {
     /// Saved data may replace production data. If `saves` is set, this therefore fails whenever a recovery would ask
     /// the user to choose. Otherwise it tests this host's own location, so that a scheduled rehearsal still passes
     /// after a drill.
-    pub async fn choose_prefix(&self, ui: &Ui, named: &StoreSelector, saves: bool) -> Result<String> {
+    pub async fn choose_prefix(&self, ui: &dyn Output, named: &StoreSelector, saves: bool) -> Result<String> {
         let Self { settings, dir, keys, work } = *self;
         let main = storage::identity(settings, dir)?;
         let files = DiskFiles { keys, work };

@@ -11,14 +11,12 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_host::files::{ignore_not_found, private_dir, write_private};
-use cetcd_server::command::{DATA_DIRS, INSTALLED_CONFIG};
-
-use crate::{
-    Global,
-    client::Client,
-    commands::store::user::User,
-    output::{Ui, inform},
+use cetcd_server::{
+    command::{DATA_DIRS, INSTALLED_CONFIG, Output},
+    inform,
 };
+
+use crate::user::User;
 
 pub(super) const DATA_DIR: &str = DATA_DIRS[1];
 /// The name of the unit and of its user.
@@ -34,10 +32,9 @@ pub(super) struct PackagedService {
 
 impl PackagedService {
     /// Returns `None` unless the command is meant for the packaged service.
-    pub(super) fn detect(global: &Global) -> Result<Option<Self>> {
-        let dir = global.data_dir();
+    pub(super) fn detect(dir: &Path, is_dir_chosen: bool) -> Result<Option<Self>> {
         // The package's directory exists only after the first start.
-        let is_meant = dir == Path::new(DATA_DIR) || (global.data_dir.is_none() && !dir.exists());
+        let is_meant = dir == Path::new(DATA_DIR) || (!is_dir_chosen && !dir.exists());
         if !is_meant || !Path::new(INSTALLED_CONFIG).exists() {
             return Ok(None);
         }
@@ -67,7 +64,7 @@ impl PackagedService {
     }
 
     /// Replaces the settings file, and keeps the former one beside it. Only root and the service can read the new one.
-    pub(super) fn install_settings(&self, ui: &Ui, saved: &Path) -> Result<()> {
+    pub(super) fn install_settings(&self, ui: &dyn Output, saved: &Path) -> Result<()> {
         let install = || {
             let target = Path::new(INSTALLED_CONFIG);
             let settings = fs::read(saved)?;
@@ -93,11 +90,11 @@ impl PackagedService {
 }
 
 /// Starts the unit unless it runs, and waits until the service is ready.
-pub(super) fn start(global: &Global) -> Result<()> {
-    inform!(global.ui, "Waiting for the service. At its first start, it checks whether the old host still runs.");
+pub(super) fn start(ui: &dyn Output, is_ready: &dyn Fn() -> Result<bool>) -> Result<()> {
+    inform!(ui, "Waiting for the service. At its first start, it checks whether the old host still runs.");
     // After a reboot in the middle of a recovery, the unit may have reached its start limit.
     let _ = command_output("systemctl", &["reset-failed", SERVICE_NAME]);
-    let started = command_output("systemctl", &["start", SERVICE_NAME]).and_then(|_| await_ready(global));
+    let started = command_output("systemctl", &["start", SERVICE_NAME]).and_then(|_| await_ready(is_ready));
 
     started.map_err(|error| {
         anyhow!(
@@ -107,10 +104,10 @@ pub(super) fn start(global: &Global) -> Result<()> {
     })
 }
 
-fn await_ready(global: &Global) -> Result<()> {
+fn await_ready(is_ready: &dyn Fn() -> Result<bool>) -> Result<()> {
     let began = Instant::now();
     loop {
-        let probe = Client::open(global).and_then(|client| Ok(client.api().is_ready()?));
+        let probe = is_ready();
         if matches!(probe, Ok(true)) {
             return Ok(());
         }

@@ -9,13 +9,11 @@ use cetcd_core::{
     InstanceId,
     recorded::backup::{Snapshot, StorageHealth, clone_prefix},
 };
+use cetcd_server::{command::Output, inform};
 use cetcd_store::{Store, records};
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    commands::relocate,
-    output::{Ui, inform},
-};
+use crate::relocate;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest wait for the bases that the running service takes in `backup.url`.
@@ -45,7 +43,7 @@ pub(super) struct PrefixMove<'a> {
 
 impl PrefixMove<'_> {
     /// Copies and verifies the backups, and deletes nothing.
-    pub async fn run(&self, ui: &Ui) -> Result<UnmovedBackups> {
+    pub async fn run(&self, ui: &dyn Output) -> Result<UnmovedBackups> {
         let mut archives = Vec::new();
         let mut conflicting = Vec::new();
         let deadline = Instant::now() + BASES_TIMEOUT;
@@ -111,7 +109,7 @@ impl PrefixMove<'_> {
     }
 }
 
-fn report_conflict(ui: &Ui, id: &InstanceId, timeline: &str) {
+fn report_conflict(ui: &dyn Output, id: &InstanceId, timeline: &str) {
     inform!(
         ui,
         "warning: {id}: the old host continued timeline {timeline} of the archive after the move, so the cluster here may \

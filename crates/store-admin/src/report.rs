@@ -7,6 +7,14 @@ use cetcd_backup::ObjectStore;
 use cetcd_core::{Instance, Status, desired::key_access::KeyAccess};
 use cetcd_host::files::write_private;
 use cetcd_recovery::fetch;
+use cetcd_server::{
+    command::Output,
+    inform, serve,
+    state::{
+        self,
+        members::{instances_in, is_released, ordinals_in},
+    },
+};
 use cetcd_service::accounts::keys;
 use cetcd_store::{
     Store,
@@ -14,18 +22,14 @@ use cetcd_store::{
     state::CREDENTIALS_FILE,
 };
 
-use crate::output::{Ui, inform, say};
-use cetcd_server::{
-    serve,
-    state::{
-        self,
-        members::{instances_in, is_released, ordinals_in},
-    },
-};
-
 /// Makes sure that the service will have credentials, and prints which instances the store knows and which it does not.
 /// `storage` is `None` if it is known to be unreadable.
-pub(super) async fn report(ui: &Ui, dir: &Path, storage: Option<&dyn ObjectStore>, advises: bool) -> Result<()> {
+pub(super) async fn report(
+    ui: &dyn Output,
+    dir: &Path,
+    storage: Option<&dyn ObjectStore>,
+    advises: bool,
+) -> Result<()> {
     let state = state::open_existing(dir).await?;
     let store: &dyn Store = &state.store;
     let credentials =
@@ -41,7 +45,7 @@ pub(super) async fn report(ui: &Ui, dir: &Path, storage: Option<&dyn ObjectStore
         let status = status.map(|status| status.value).unwrap_or_default();
         let recorded: Vec<u32> = status.members.iter().map(|member| member.ordinal).collect();
         let found = ordinals_in(dir, &instance.id);
-        say!(ui, "{}  {}", instance.id, instance.spec.meta.name)?;
+        ui.write(format_args!("{}  {}\n", instance.id, instance.spec.meta.name))?;
         if status.may_have_formed && !instance.spec.requests.deleting {
             inform!(
                 ui,

@@ -9,10 +9,11 @@ use anyhow::{Context, Result};
 use cetcd_backup::jobs::{self, JobFolder};
 use cetcd_core::Instance;
 use cetcd_host::files::{private_dir, remove};
-use cetcd_server::serve::AUDIT_FILE;
+use cetcd_server::{
+    command::{Output, audit},
+    serve::AUDIT_FILE,
+};
 use serde_json::json;
-
-use crate::{commands::audit, output::Ui};
 
 const DRAFTS_PREFIX: &str = ".cetcd-unfinished-";
 
@@ -34,7 +35,7 @@ impl SaveDir {
     }
 
     /// Returns the file to write the instance's data to. On a service's host, the audit log records that.
-    pub(super) fn begin_draft(&self, ui: &Ui, instance: &Instance) -> PathBuf {
+    pub(super) fn begin_draft(&self, ui: &dyn Output, instance: &Instance) -> PathBuf {
         if self.data_dir.join(AUDIT_FILE).exists() {
             let parameters = json!({ "InstanceId": instance.id, "Save": true });
             audit::record(ui, &self.data_dir, "store rehearse", &instance.account, parameters);

@@ -28,7 +28,8 @@ use cetcd_recovery::{
     tenure::possible_clone_message,
 };
 use cetcd_server::{
-    command::INSTALLED_CONFIG,
+    command::{INSTALLED_CONFIG, Installation, Output},
+    inform,
     serve::{ADDRESS_FILE, CREDENTIALS_PENDING_FILE},
     settings::Settings,
     state::{DataDir, moved::DataDirProcesses, open_existing, shared},
@@ -46,15 +47,11 @@ use cetcd_store::{
 use tokio::runtime::{Builder, Runtime};
 
 use self::package::PackagedService;
-use super::Recover;
+use super::Options;
 use crate::{
-    Global,
-    commands::store::{
-        source::{StoreSelector, location_for_prefix},
-        user::{self, User},
-        wording,
-    },
-    output::inform,
+    source::{StoreSelector, location_for_prefix},
+    user::{self, User},
+    wording,
 };
 
 /// Records that this command has cleared the data directory, so that a store there is the recovered one.
@@ -67,9 +64,8 @@ const UNFINISHED_MESSAGE: &str =
     "The recovery is unfinished, and the service is stopped. Fix the cause and repeat the command.";
 const UNCHANGED_MESSAGE: &str = "Nothing was changed";
 
-struct NewHost {
-    /// The global options, with the data directory and no other service.
-    global: Global,
+struct NewHost<'a> {
+    ui: &'a dyn Output,
     dir: PathBuf,
     /// The saved settings.
     config: PathBuf,
@@ -78,10 +74,17 @@ struct NewHost {
     package: Option<PackagedService>,
 }
 
-pub(in crate::commands::store) fn run(global: &Global, options: Recover) -> Result<()> {
-    let ui = &global.ui;
-    let host = NewHost::new(global, &options)?;
-    let settings = host.global.settings(Some(&host.config))?;
+/// Recovers a lost host's service on this host. `is_dir_chosen` says whether a person has named the data directory.
+/// `is_ready` asks the API of the service in a data directory whether that service is ready.
+pub fn run(
+    installation: &Installation<'_>,
+    is_dir_chosen: bool,
+    options: Options,
+    is_ready: &dyn Fn(&Path) -> Result<bool>,
+) -> Result<()> {
+    let ui = installation.ui;
+    let host = NewHost::new(installation, is_dir_chosen, &options)?;
+    let settings = host.installation().settings(Some(&host.config))?;
     require_startable(&settings, &host.config)?;
 
     // The runtime owns the pooled connections to the storage, which the recovery may use again.
@@ -97,7 +100,7 @@ pub(in crate::commands::store) fn run(global: &Global, options: Recover) -> Resu
         host.replace_installation(options).map_err(|error| anyhow!("{error:#}\n{UNFINISHED_MESSAGE}"))?;
     }
 
-    host.start_service()?;
+    host.start_service(is_ready)?;
     if let Some(prefix) = runtime.block_on(host.current_clone_prefix(&settings))? {
         inform!(ui, "warning: {}.", possible_clone_message(&prefix));
     }
@@ -142,16 +145,19 @@ fn resolve_saved_file(path: Option<&Path>, flag: &str) -> Result<PathBuf> {
     Ok(path.canonicalize()?)
 }
 
-impl NewHost {
-    fn new(global: &Global, options: &Recover) -> Result<Self> {
-        let package = PackagedService::detect(global)?;
-        let dir = if package.is_some() { package::DATA_DIR.into() } else { std::path::absolute(global.data_dir())? };
+impl<'a> NewHost<'a> {
+    fn new(installation: &Installation<'a>, is_dir_chosen: bool, options: &Options) -> Result<Self> {
+        let package = PackagedService::detect(&installation.dir, is_dir_chosen)?;
+        let dir = if package.is_some() { package::DATA_DIR.into() } else { std::path::absolute(&installation.dir)? };
         let config = resolve_saved_file(options.config.as_deref(), "--config")?;
         let key = resolve_saved_file(options.key.as_deref(), "--key")?;
         MasterKey::load_operator_provided(&key)?;
 
-        let global = Global { data_dir: Some(dir.clone()), endpoint: None, ..global.clone() };
-        Ok(Self { global, dir, config, key, package })
+        Ok(Self { ui: installation.ui, dir, config, key, package })
+    }
+
+    fn installation(&self) -> Installation<'a> {
+        Installation { dir: self.dir.clone(), ui: self.ui }
     }
 
     /// Returns the stores in `backup.url` that the saved key opens, and the writers if clones have used it. Fails if
@@ -273,7 +279,7 @@ impl NewHost {
         processes.stop().map(drop)
     }
 
-    fn replace_installation(&self, options: Recover) -> Result<()> {
+    fn replace_installation(&self, options: Options) -> Result<()> {
         let key = MasterKey::load_operator_provided(&self.key)?;
         let user = match &self.package {
             Some(package) => Some(package.prepare_data_dir()?),
@@ -283,11 +289,14 @@ impl NewHost {
 
         // Install the settings only now: with them, the unused service could have written to the lost host's storage.
         if let Some(package) = &self.package {
-            package.install_settings(&self.global.ui, &self.config)?;
+            package.install_settings(self.ui, &self.config)?;
         }
 
-        let options = Recover { config: Some(self.settings_file().to_owned()), key: None, ..options };
-        user::run_as(user.as_ref(), || runtime()?.block_on(super::recover(&self.global, options)))
+        let options = Options { config: Some(self.settings_file().to_owned()), key: None, ..options };
+        let installation = self.installation();
+        user::run_as(user.as_ref(), || {
+            runtime()?.block_on(super::recover_once(&installation, options, None, false)).map(drop)
+        })
     }
 
     /// Leaves the data directory with the saved key and no store. A service refuses to start on that.
@@ -303,7 +312,7 @@ impl NewHost {
         let stamp = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ-%3f");
         let aside = dir.path.join(format!("lost-stores/unused-{stamp}"));
         if unused::set_aside(&dir.path, &names, &aside)? {
-            inform!(self.global.ui, "Moved the unused installation to {}.", aside.display());
+            inform!(self.ui, "Moved the unused installation to {}.", aside.display());
         }
 
         for file in [MARKER_FILE, CREDENTIALS_PENDING_FILE] {
@@ -318,12 +327,12 @@ impl NewHost {
         if self.package.is_some() { Path::new(INSTALLED_CONFIG) } else { &self.config }
     }
 
-    fn start_service(&self) -> Result<()> {
-        let ui = &self.global.ui;
+    fn start_service(&self, is_ready: &dyn Fn(&Path) -> Result<bool>) -> Result<()> {
+        let ui = self.ui;
         let dir = quote(&self.dir.to_string_lossy());
         let restore = "snapshot restore --all";
         if self.package.as_ref().is_some_and(|package| package.has_systemd) {
-            package::start(&self.global)?;
+            package::start(ui, &|| is_ready(&self.dir))?;
             inform!(ui, "The service is running. To bring back the instances' data, run: sudo cetcd {restore}");
             return Ok(());
         }

@@ -3,21 +3,22 @@
 use std::path::Path;
 
 use cetcd_backup::Location;
-use cetcd_core::base::shell::quote;
+use cetcd_core::base::{shell::quote, visible::one_line};
 use cetcd_recovery::{
     copies::StoredCopy,
     recover::{Refusal, Warning, writers::Writer},
 };
+use cetcd_server::{command::Output, inform};
 use cetcd_store::state::recover::Source;
 use jiff::Timestamp;
 
 use super::source::location_for_prefix;
-use crate::output::{Ui, inform, one_line};
 
 /// The maximum number of instances that the description of a store names.
 const MAX_LISTED_INSTANCES: usize = 10;
 
-pub(super) fn format_utc(time: Timestamp) -> String {
+/// A time as the messages of these commands give it.
+pub fn format_utc(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
@@ -114,7 +115,7 @@ pub(super) fn stored_copy_name(copy: &StoredCopy) -> String {
     format!("{} of {}", copy.name, format_utc(copy.modified_at))
 }
 
-pub(super) fn warn(ui: &Ui, warning: Warning) {
+pub(super) fn warn(ui: &dyn Output, warning: Warning) {
     let text = match warning {
         Warning::Unchecked(error) => format!("cannot read backup storage to check for a newer copy: {error}"),
         Warning::StorageUnreadable(error) => format!(
