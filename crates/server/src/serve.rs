@@ -6,12 +6,14 @@ mod first_step;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod leader;
+mod listener;
 pub mod options;
+mod parts;
 mod recovery_archive;
 mod root;
 
 use std::{
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -20,29 +22,27 @@ use std::{
 use anyhow::{Context, Result};
 use cetcd_agent::AgentClient;
 use cetcd_alert::{AlertMetrics, Alertmanager, InstanceAlerts, WebhookClient};
-use cetcd_backup_storage::{Backups, StorageProbe, StoredBackups};
+use cetcd_backup_storage::Backups;
 use cetcd_cluster::{ClusterClient, Clusters};
 use cetcd_controller::{
-    BackupMetrics, BackupSlots, CertificateCache, ExternalSupport, Metrics, PkiIssuer, RefreshLimiter, TaskMetrics,
+    BackupMetrics, BackupSlots, CertificateCache, ExternalSupport, PkiIssuer, RefreshLimiter, TaskMetrics,
     TokioSpawner, World, prometheus::PrometheusWorld,
 };
 use cetcd_core::{
     Clock,
     base::epoch::{Leadership, SoleLeader},
     desired::network::Networks,
-    report::condition::ConditionKind,
 };
 use cetcd_driver::TaskGroup;
 use cetcd_etcd::{flags, versions::Versions};
-use cetcd_gateway::{EventStreams, Gateway, Replica, SignIn};
+use cetcd_gateway::{Gateway, Replica};
 use cetcd_host::files::write_private;
 use cetcd_monitor::Monitor;
 use cetcd_rules::cluster::policies::Policies;
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
-    Accounts, AuditOptions, BackupStorage, Imports, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets,
-    TokioTimer,
+    Accounts, BackupStorage, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets, TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
@@ -51,26 +51,18 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::options::versions;
 use self::options::{cetcd_command, endpoint_command, gateway_options, runtime_options};
-use self::{assembly::Runtime, leader::Leader};
+use self::{assembly::Runtime, leader::Leader, listener::ApiListener, parts::Parts};
 use crate::{
     advisories,
-    archives::{self, ApiArchives},
-    audit_copy::AuditForwarder,
     copies::Copies,
-    disks,
     gate::NetworkGate,
-    hosts::Hosts,
-    imports::BackupImportStorage,
     launcher::HostSoftware,
-    metering::Meter,
     metrics,
     settings::{self, OnExpiry, RecoveryPolicy, Settings, start::Start},
     state::{self, Backend, DataDir, State},
-    storage::{self, ApiBackupStorage},
     supervisor,
     system::{MachineClock, SystemEntropy},
-    tls::{self, ApiCertificate},
-    watching,
+    tls, watching,
 };
 
 /// The file in the data directory from which the CLI reads the API's URL.
@@ -130,200 +122,50 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
     let mut state =
         state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
     crate::log::copy::start(&dir.path)?;
-    let copies = Arc::new(Box::pin(Copies::for_service(&state, &dir.path, &settings)).await?);
-    let is_checked =
-        copies.check_rollback_at_start().await.map_err(|error| state::with_chart_advice(error.into(), &settings))?;
-    if is_checked {
-        // If this fails, changes to backup storage wait until the store's upload task has checked whether the earlier
-        // service still runs.
-        let _ = tokio::time::timeout(EARLIER_SERVICE_CHECK_TIMEOUT, copies.resolve_pending_recovery()).await;
-    }
+    let (copies, is_checked) = Box::pin(open_store_copies(&state, &dir.path, &settings)).await?;
+
     let (base, follow_view) = open_shared_dependencies(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
     crate::policies::log_problems(&base.settings, base.store.as_ref()).await;
     if let Backend::Embedded(state) = &mut state.backend {
         state.finish_first_start()?;
     }
+
     let mut registry = Registry::default();
-
-    let reader = Arc::clone(&base.admin);
-    let parts =
-        storage::dependencies(&base.settings, &base.dir, &base.leader_store(), &base.sealer, reader, copies.tenure());
-    let backups = Arc::new(StoredBackups::load(parts?).await?);
-    let cleared = Arc::clone(&backups);
-    // Leftovers only take space until the next start, so a failure is not fatal.
-    if let Err(error) = cetcd_driver::spawn_blocking(move || cleared.clear_work_dir()).await? {
-        tracing::warn!(%error, "cannot remove leftover files of restores from the data directory");
-    }
-    let world = build_world(&base, None, Arc::clone(&backups) as _, &mut registry).await?;
-    #[cfg(feature = "kubernetes")]
-    let (world, resources) = kubernetes::open(&base, world, &stop).await?;
-    let endpoints = Arc::clone(&world.endpoints);
-    registry.register_collector(Box::new(metrics::Endpoint(Box::new(move || endpoints.traffic()))));
-    registry.register_collector(Box::new(metrics::Leader(Arc::clone(&world.leadership))));
-    let controller_metrics = Metrics::default();
-    controller_metrics.register(&mut registry);
-    let hosts = Arc::new(Hosts { world: world.clone(), places: disks::monitored_folders(&base.settings, &base.dir) });
-    let monitor = build_monitor(&base, world.clusters(), &mut registry);
-    monitor.watch_disks(Arc::clone(&hosts) as _);
-    crate::backup_credentials::watch(&base.settings, &base.dir, &monitor, base.clock.now())?;
-    monitor.watch_store_trouble(state.trouble());
-    monitor.follow_leadership(Arc::clone(&world.leadership));
-    registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
-    let alert_metrics = AlertMetrics::default();
-    alert_metrics.register(&mut registry);
-    let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
-    let archives = archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
-    archives.register_metrics(&mut registry);
-    let probe = storage_probe(&base, &backups, &copies);
-    let imports = build_imports(&base, &backups, &world.leadership)?;
-    let histories = cetcd_indexer::HistoryIndexer::new(cetcd_indexer::IndexerDependencies {
-        world: world.clone(),
-        view: Arc::clone(&base.view),
-        backups: Arc::clone(&backups),
-        archives: Arc::clone(&archives),
-        client: Arc::clone(&base.admin),
-        sealer: base.sealer.clone(),
-        index_dir: base.dir.join("history"),
-        work_dir: base.dir.join(storage::WORK_DIR).join("restores"),
-        max_bytes: u64::from(base.settings.limits.history_mib.max(16)) << 20,
-        stop: stop.clone(),
-    });
-    let (watched, indexed) = (Arc::clone(&archives), histories.clone());
-    let differences = crate::container::Differences::default();
-    let container = crate::container::Watcher::new(
-        &base.settings,
-        &base.view,
-        &base.store,
-        &base.sealer,
-        &base.clock,
-        &differences,
-    );
-    monitor.set_archive_check(move |one, now| {
-        let index = indexed.size_limit_finding(one).map(|found| (ConditionKind::HistoryWindowKept, found));
-        watched.findings(one, now).into_iter().chain(index).chain(differences.findings_for(one)).collect()
-    });
-    let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
-    let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
-    let for_handlers =
-        Arc::new(ApiBackupStorage::new(backups, ApiArchives::new(Arc::clone(&archives), &base.settings)));
-    let service = build_service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
-    let service = Service { sites: Some(sites), clients: Some(clients), ..service };
-    let past = cetcd_indexer::Pasts::new(histories.clone(), base.dir.join("undo"));
-    let service = Service { past: Some(Arc::new(past.clone())), history: Some(Arc::new(histories.clone())), ..service };
-    let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
-    let (store, view) = (base.leader_store(), Arc::clone(&base.view));
-    let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
+    let parts = Box::pin(Parts::open(&base, &state, &copies, &mut registry, &stop)).await?;
     let registry = Arc::new(Mutex::new(registry));
-    let gateway = Gateway::new(
-        gateway_options(&base.settings, &base.dir),
-        service,
-        Arc::clone(&accounts) as _,
-        Arc::clone(&registry),
-    )?;
-    gateway.serve_streams(streams);
-    gateway.accept_imports(Arc::clone(&imports));
-    gateway
-        .enable_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.sign_in_options()));
+    let gateway = parts.build_gateway(&base, &accounts, &registry, &stop)?;
 
-    let listen = base.settings.listen;
-    let listener = listen_with_fallback(listen)
-        .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
-    let address = listener.local_addr()?;
-    base.gate.protect_api(address);
-    let presented = ApiCertificate::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
-    if let Some(presented) = &presented {
-        let mut registry = registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        crate::api_certificate::register_metrics(presented, &mut registry);
-    }
-    crate::expiry::watch(&base.settings, &base.dir, presented.clone(), &monitor);
-    let tls = presented.as_ref().map(ApiCertificate::server_config).transpose()?;
-    if let Err(error) = settings::record::write(&base.dir, &base.sealer, &base.settings, |n| std::env::var(n).ok()) {
-        tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
-    }
-    if let Err(error) = start.record(&base.dir) {
-        tracing::warn!("this start could not be recorded, so pass the same --config at the next one: {error:#}");
-    }
+    let ApiListener { listener, address, presented, tls } = ApiListener::open(&base, &registry, &parts.monitor)?;
+    record_start(&base, &start);
     let url = announce_api_url(&base.dir, address, tls.is_some())?;
     if base.view.instance_count() == 0 && !base.settings.container.is_enabled() {
         first_step::log_suggested_commands(&base.dir);
     }
+
     let reached = {
         let (settings, dir, tls) = (base.settings.clone(), base.dir.clone(), tls.is_some());
         move || watching::local_api_target(&settings, &dir, address, tls)
     };
     let (publish, service) = watch::channel(reached()?);
-    let prometheus = build_prometheus_world(&base, &world, service).await?;
+    let prometheus = build_prometheus_world(&base, &parts.world, service).await?;
     gateway.serve_discovery(Arc::new(StoredTargets {
         store: Arc::clone(&base.store),
         sealer: base.sealer.clone(),
         view: Arc::clone(&base.view),
     }));
-    let leader = Leader {
-        alerts: build_alert_dependencies(&base, gateway.clone(), alert_metrics, url),
-        settings: base.settings.clone(),
-        gateway: gateway.clone(),
-        world,
-        metrics: controller_metrics,
-        meter,
-        probe,
-        archives: Arc::clone(&archives),
-        prometheus,
-        #[cfg(feature = "kubernetes")]
-        resources,
-        observed: CancellationToken::new(),
-    };
-    let all_observed = leader.observed.clone();
 
+    let leader = parts.leader(&base, &gateway, prometheus, url);
+    let all_observed = leader.observed.clone();
     let background = TaskGroup::default();
-    if let (Backend::Shared(store), Some(candidate)) = (&state.backend, base.candidate.clone()) {
-        gateway.set_replica(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
-        // Only the leader observes, and that may be another replica, so do not wait for it.
-        all_observed.cancel();
-        let election = election::Election {
-            may_lead: election::may_lead(&base).await?,
-            candidate,
-            store: store.clone(),
-            copies: Arc::clone(&copies),
-        };
-        background.spawn(store.clone().run_health_checks(stop.clone()));
-        background.spawn(election.run(leader, stop.clone()));
-    } else {
-        background.spawn(Arc::clone(&copies).run_store_copying(stop.clone()));
-        let stop = stop.clone();
-        background.spawn(async move { leader.lead(&stop).await });
-    }
-    background.spawn(imports.run_cleanup(gateway.clone(), stop.clone()));
-    background.spawn(supervisor::warn_of_kill_mode());
-    background.spawn(past.run_cleanup());
-    if let Some(container) = container {
-        background.spawn(container.run(stop.clone()));
-    }
-    if base.settings.console.keys != Some(cetcd_service::KeyAccess::Off) {
-        background.spawn(histories.run());
-    }
-    if let Some(copy) = audit_forwarder(&base.settings, &base.dir) {
-        background.spawn(copy.run(stop.clone()));
-    }
+    Box::pin(start_leading(&base, &state, leader, accounts, &copies, &background, &stop)).await?;
+    parts.spawn_replica_tasks(&base, &gateway, &background, &stop);
     // A Prometheus that scrapes instances verifies the API's certificate too.
     let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
     background.spawn(tls::run_certificate_reloader(presented, renewed, reload, stop.clone()));
-    background.spawn(archives.run_replica_tasks(stop.clone()));
-    background.spawn(monitor.run(stop.clone()));
     background.spawn(follow_view_or_stop(follow_view, stop.clone()));
-    let mut trouble = state.trouble();
-    let ready = async {
-        // Readiness requires current observations of the instances.
-        stop.run_until_cancelled(all_observed.cancelled()).await;
-        // It also requires a store that accepts changes.
-        while !stop.is_cancelled() {
-            gateway.set_ready(trouble.borrow_and_update().is_none());
-            tokio::select! {
-                () = stop.cancelled() => {}
-                Ok(()) = trouble.changed() => {}
-            }
-        }
-    };
+
+    let ready = report_readiness(&gateway, &state, &all_observed, &stop);
     let check = async {
         let checked = if is_checked { None } else { stop.run_until_cancelled(copies.retry_rollback_check()).await };
         checked.transpose().inspect_err(|_| stop.cancel())
@@ -332,6 +174,7 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
     let (served, (), checked, ()) =
         tokio::join!(gateway.run(listener, tls, stop.clone()), ready, check, copy_audit_log);
     served?;
+
     stop.cancel();
     background.join().await;
     supervisor::release_cgroups(&base.dir);
@@ -342,47 +185,78 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
     Ok(())
 }
 
-/// `[::]` accepts IPv4 connections too. On a host without IPv6, this listens on `0.0.0.0` instead.
-fn listen_with_fallback(address: SocketAddr) -> std::io::Result<tokio::net::TcpListener> {
-    match cetcd_endpoint::listen(address) {
-        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != std::io::ErrorKind::AddrInUse => {
-            tracing::info!(%error, "IPv6 is unavailable; listening on IPv4 only");
-            cetcd_endpoint::listen((Ipv4Addr::UNSPECIFIED, address.port()).into())
-        }
-        listener => listener,
+/// Opens the copies of the store, and fails if they show that it was rolled back. Also returns whether that check has
+/// finished.
+async fn open_store_copies(state: &State, dir: &Path, settings: &Settings) -> Result<(Arc<Copies>, bool)> {
+    let copies = Arc::new(Box::pin(Copies::for_service(state, dir, settings)).await?);
+    let is_checked =
+        copies.check_rollback_at_start().await.map_err(|error| state::with_chart_advice(error.into(), settings))?;
+    if is_checked {
+        // If this fails, changes to backup storage wait until the store's upload task has checked whether the earlier
+        // service still runs.
+        let _ = tokio::time::timeout(EARLIER_SERVICE_CHECK_TIMEOUT, copies.resolve_pending_recovery()).await;
+    }
+    Ok((copies, is_checked))
+}
+
+/// Records the settings and the command line, for commands on this host and for the next start.
+fn record_start(base: &SharedDependencies, start: &Start) {
+    if let Err(error) = settings::record::write(&base.dir, &base.sealer, &base.settings, |n| std::env::var(n).ok()) {
+        tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
+    }
+    if let Err(error) = start.record(&base.dir) {
+        tracing::warn!("this start could not be recorded, so pass the same --config at the next one: {error:#}");
     }
 }
 
-fn build_imports(
+/// Starts the leader's work, or the election for it if the store is shared.
+async fn start_leading(
     base: &SharedDependencies,
-    backups: &Arc<StoredBackups>,
-    leadership: &Arc<dyn Leadership>,
-) -> Result<Arc<Imports>> {
-    let storage = BackupImportStorage {
-        backups: Arc::clone(backups),
-        hosts_members: base.settings.runtime.remote_agent()?.is_none(),
-        must_lead: base.settings.backup.url.is_none().then(|| Arc::clone(leadership)),
-    };
-    Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
-}
-
-fn storage_probe(base: &SharedDependencies, backups: &Arc<StoredBackups>, copies: &Copies) -> StorageProbe {
-    let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
-    StorageProbe {
-        backups: Arc::clone(backups),
-        store: base.leader_store(),
-        view,
-        clock,
-        store_copy: copies.subscribe_to_outcome(),
+    state: &State,
+    leader: Leader,
+    accounts: Arc<Accounts>,
+    copies: &Arc<Copies>,
+    background: &TaskGroup,
+    stop: &CancellationToken,
+) -> Result<()> {
+    if let (Backend::Shared(store), Some(candidate)) = (&state.backend, base.candidate.clone()) {
+        leader.gateway.set_replica(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
+        // Only the leader observes, and that may be another replica, so do not wait for it.
+        leader.observed.cancel();
+        let election = election::Election {
+            may_lead: election::may_lead(base).await?,
+            candidate,
+            store: store.clone(),
+            copies: Arc::clone(copies),
+        };
+        background.spawn(store.clone().run_health_checks(stop.clone()));
+        background.spawn(election.run(leader, stop.clone()));
+    } else {
+        background.spawn(Arc::clone(copies).run_store_copying(stop.clone()));
+        let stop = stop.clone();
+        background.spawn(async move { leader.lead(&stop).await });
     }
+    Ok(())
 }
 
-/// The forwarder of the audit log, if `audit.url` is set.
-fn audit_forwarder(settings: &Settings, dir: &Path) -> Option<AuditForwarder> {
-    let to = settings.audit.url.clone()?;
-    let post = WebhookClient::new(std::slice::from_ref(&to), settings.audit.bearer_token.clone(), false);
-    let log = dir.join(AUDIT_FILE);
-    Some(AuditForwarder { taken: log.with_extension("copied"), log: AuditOptions::new(log), to, post })
+/// Keeps the gateway's readiness current until `stop`.
+async fn report_readiness(
+    gateway: &Gateway<Service>,
+    state: &State,
+    all_observed: &CancellationToken,
+    stop: &CancellationToken,
+) {
+    let mut trouble = state.trouble();
+    // Readiness requires current observations of the instances.
+    stop.run_until_cancelled(all_observed.cancelled()).await;
+    // It also requires a store that accepts changes.
+    while !stop.is_cancelled() {
+        gateway.set_ready(trouble.borrow_and_update().is_none());
+        tokio::select! {
+            () = stop.cancelled() => {}
+            Ok(()) = trouble.changed() => {}
+        }
+    }
 }
 
 /// Opens the shared dependencies. Also returns the future that keeps the view up to date.
