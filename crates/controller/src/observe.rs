@@ -17,6 +17,7 @@ mod revisions;
 pub(crate) mod rollback;
 mod source;
 mod split;
+mod steps;
 pub(crate) mod survey;
 pub(crate) mod transfers;
 mod users;
@@ -28,25 +29,27 @@ use cetcd_cluster::{Alarm, AlarmKind, ClusterMember, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status,
     base::{clock::has_elapsed, presence::Doubt},
-    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState, vitals::SicknessSigns},
+    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
     recorded::{
         internet::requires_client_certificates, lineage::detection::History, membership::Identity,
-        old_connections::Cutoff, prometheus::desired_prometheus,
+        old_connections::Cutoff,
     },
     report::condition::ConditionKind,
-    security::certificates::IssuedCertificates,
 };
 use cetcd_rules::cluster::inputs::serves;
-use cetcd_runtime::{EndpointView, MemberView, MembersView, ObjectInputs};
-use cetcd_store::{Store, records};
+use cetcd_runtime::{EndpointView, MemberView, MembersView};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
 use self::{
-    disk_probe::DiskProbe, ends::ProcessExits, keys::KeyComparison, revisions::RevisionComparer, users::UserComparison,
+    disk_probe::DiskProbe,
+    keys::KeyComparison,
+    revisions::RevisionComparer,
+    steps::{ClusterAndSource, Observation},
+    users::UserComparison,
 };
 use crate::{
-    Error, Result, World,
+    Result, World,
     certificates::cache::Certificates,
     world::{
         reading::InstanceReader,
@@ -110,7 +113,8 @@ impl ObserverCache {
     }
 }
 
-/// Observes the instance. Fails with [`Error::Conflict`] if a member exits while the members are being queried.
+/// Observes the instance. Fails with [`crate::Error::Conflict`] if a member exits while the members are being
+/// queried.
 pub(crate) async fn observe(
     world: &World,
     reading: &InstanceReader,
@@ -118,147 +122,78 @@ pub(crate) async fn observe(
     status: &Status,
     memory: &mut ObserverCache,
 ) -> Result<Observed> {
-    let certificates = match world.certificates.get_cached(&instance.id) {
-        Some(known) if reading.are_certificates_at_revision(known.revision).await => Some(known),
-        _ => {
-            world
-                .certificates
-                .load_current(world.store.as_ref(), &world.sealer, world.issuer.as_ref(), &instance.id)
-                .await?
-        }
-    };
+    let certificates = load_certificates(world, reading, instance).await?;
     memory.certificates.clone_from(&certificates);
     load_missing_root_passwords(world, instance, memory).await?;
     drop_tokens_of_replaced_cluster(world, instance, status, memory);
-    let changes = world.members.changes();
+    let steps = Observation { world, instance, status, certificates };
+
+    let mut changes = world.members.changes();
     let (seen, unobserved) = observe_runtime(world, instance, memory).await;
-    let endpoint = match world.endpoints.observe(&instance.id).await {
-        // One agent may run the members and the endpoint. Continue, so that the status reports that the members cannot
-        // be observed. No decision uses the endpoint in that case.
-        Err(_) if unobserved.is_some() => endpoint_as_recorded(status),
-        seen => observed_endpoint(seen?, status),
-    };
-    let mut views: BTreeMap<u32, MemberView> = seen.members.into_iter().map(|m| (m.ordinal, m)).collect();
+    let endpoint = observe_endpoint(world, instance, status, unobserved.is_some()).await?;
+    let views: BTreeMap<u32, MemberView> = seen.members.into_iter().map(|m| (m.ordinal, m)).collect();
     let intact_databases = views.values().filter_map(|view| Some((view.ordinal, view.intact_database?))).collect();
-    let ordinals: std::collections::BTreeSet<u32> =
-        views.keys().copied().chain(status.members.iter().map(|m| m.ordinal)).collect();
     let unseen = unobserved.as_ref().or(seen.unlisted.as_ref());
-    let former_leader = memory.leader.and_then(|ordinal| views.get(&ordinal));
-    let is_electing = former_leader.is_some_and(|leader| leader.process != Process::Running);
-    let mut ends = ProcessExits { id: &instance.id, changes, in_a_row: &mut memory.abandoned_in_a_row };
-    let members = join_all(ordinals.into_iter().map(|ordinal| {
-        let view = views.remove(&ordinal).ok_or(unseen);
-        let certificates = certificates.clone();
-        async move { member::observe(world, instance, status, ordinal, view, certificates, is_electing).await }
-    }));
-    let (mut members, not_let_in): (Vec<_>, Vec<_>) = ends.unless_process_exits(members).await?.into_iter().unzip();
-    // Only the reconciler judges the members.
-    if memory.revisions.is_some() {
-        Box::pin(inspection::inspect_failing_members(world, &instance.id, &mut members)).await;
-    }
-    let leads = |member: &&ObservedMember| member.serving().is_some_and(|serving| serving.leader);
-    memory.leader = members.iter().find(leads).map(|member| member.ordinal);
-    let complete = certificates
-        .as_ref()
-        .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
-    let mut through = serving_voter_targets(instance, status, &members, certificates.as_deref());
-    // Only the reconciler needs the source's details.
-    if memory.revisions.is_some() && instance.spec.requests.migration.is_some() {
-        memory.surveyor.expire_stale_details(0, world.clock.now());
-    }
-    let (mut source, mut of_source) =
-        Box::pin(source::observe(world, instance, status, &members, &mut memory.surveyor)).await;
-    through.extend_from_slice(&of_source);
-    let is_quiet = disk_probe::is_steady(instance, status, &members)
-        && through.iter().all(|target| world.reader.was_last_probe_clear(target));
-    let lists_alarms = memory.disk_probe.take_turn(is_quiet, world.clock.now());
-    let mut cluster = ends.unless_process_exits(observe_cluster(world, instance, &through, lists_alarms)).await?;
-    // Compare the histories only after reading the member list, so that a source that is wiped in between is noticed.
-    let sides = split::MigrationSides { world, instance, status, members: &members, source: &of_source };
-    if !Box::pin(sides.compare_histories(&mut source, &mut memory.history)).await? && !of_source.is_empty() {
-        through.truncate(through.len() - of_source.len());
-        of_source.clear();
-        cluster = ends.unless_process_exits(observe_cluster(world, instance, &through, true)).await?;
-    }
+    let (mut members, not_let_in) = Box::pin(steps.ask_members(views, unseen, &mut changes, memory)).await?;
+
+    let ClusterAndSource { cluster, source, through, of_source } =
+        Box::pin(steps.ask_cluster_and_source(&members, &mut changes, memory)).await?;
     split::mark_learners_not_serving(instance, status, &source, &mut members);
     let ClusterReport { membership, alarms, revision, refused } = cluster;
     memory.abandoned_in_a_row = 0;
-    let refused = refused.or_else(|| not_let_in.into_iter().flatten().next());
+    let refused = refused.or(not_let_in);
     memory.was_refused = refused.is_some();
     let auth = observe_auth(world, instance, status, &through, memory).await;
-    let corrupt = alarms.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt);
-    let hashes = if corrupt {
-        hashes::observe(world, instance, status, &members, certificates.as_deref()).await
-    } else {
-        Vec::new()
-    };
-    let survivor_states = observe_survivors(world, instance, status, &members, certificates.as_deref()).await;
-    let identities =
-        read_disk_identities(world, instance, status, &members, membership.as_deref(), &mut memory.identities).await;
-    let backed_up = has_stored_backup(world, instance, status, &members, &endpoint).await;
-    // After the first convergence, an instance has no policy only because its owner deleted it.
-    let has_policy = async || {
-        let policies = world.store.range(&records::policies_prefix(&instance.id)).await?;
-        Ok::<_, Error>(!policies.entries.is_empty())
-    };
-    let backup_policy = status.observed_generation > 0 || has_policy().await?;
-    let objects = world.objects.as_ref();
+
+    // The steps below fill in the other fields. The reconciler adds the signs, the budget, the archive and the jobs.
     let mut observed = Observed {
-        drift: objects.and_then(|objects| objects.drift(ObjectInputs { instance, status, members: &members })),
-        objects: objects
-            .map(|objects| objects.observe(ObjectInputs { instance, status, members: &members }))
-            .unwrap_or_default(),
-        draining: objects.map(|objects| objects.draining_members()).unwrap_or_default(),
-        credentials: complete && !status.members.is_empty(),
-        issued: certificates
-            .as_ref()
-            .map_or_else(IssuedCertificates::default, |c| c.read.summarize_for_planner(instance, status)),
-        installed: unobserved.is_some() || world.software.is_installed(status.version(&instance.spec)).await?,
-        missing_versions: if unobserved.is_some() {
-            Vec::new()
-        } else {
-            missing_versions(world, instance, status).await?
-        },
-        // The reconciler fills in these five.
-        signs: SicknessSigns::default(),
-        budget: None,
-        archive: None,
-        jobs: Vec::new(),
-        snapshot_running: false,
         unobserved,
         members,
         membership,
         revision,
         out_of_space: alarms.iter().filter(|a| a.kind == AlarmKind::NoSpace).map(|a| a.member_id).collect(),
+        corrupt: alarms.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt),
         auth,
         refused,
-        backed_up,
-        corrupt,
-        hashes,
-        comparisons: Vec::new(),
-        may_replay_log: false,
-        is_comparing_keys: false,
-        users: None,
         endpoint,
-        monitored: status.monitored_at.is_some() && status.monitored_by.as_deref() == desired_prometheus(instance),
-        backup_policy,
-        identities,
-        survivor_states,
         intact_databases,
         released: seen.released,
         quarantine: seen.quarantine,
         source,
+        ..Observed::default()
     };
-    if let Some(last) = &mut memory.revisions {
-        Box::pin(memory.suspect_disks.observe(world, &instance.id, status, &mut observed)).await;
-        let parties = revisions::comparable_members(instance, status, &observed, certificates.as_deref(), of_source);
-        Box::pin(last.observe(world, instance, status, &parties, &mut observed)).await;
-        observed.is_comparing_keys = Box::pin(memory.keys.observe(world, instance, status, &parties, &observed)).await;
-        let users = Box::pin(memory.users.observe(world, instance, status, &observed, certificates.as_deref())).await;
-        observed.users = users;
-        observed.source.v2_data = memory.v2.observe(world, instance, status, &observed.members).await;
-    }
+    Box::pin(steps.add_evidence_of_data(&mut observed, memory)).await;
+    Box::pin(steps.add_setup(&mut observed)).await?;
+    Box::pin(steps.add_comparisons(&mut observed, of_source, memory)).await;
     Ok(observed)
+}
+
+/// Returns the instance's certificates, from the cache if they have not changed.
+async fn load_certificates(
+    world: &World,
+    reading: &InstanceReader,
+    instance: &Instance,
+) -> Result<Option<Arc<Certificates>>> {
+    let cache = &world.certificates;
+    let certificates = match cache.get_cached(&instance.id) {
+        Some(known) if reading.are_certificates_at_revision(known.revision).await => Some(known),
+        _ => cache.load_current(world.store.as_ref(), &world.sealer, world.issuer.as_ref(), &instance.id).await?,
+    };
+    Ok(certificates)
+}
+
+async fn observe_endpoint(
+    world: &World,
+    instance: &Instance,
+    status: &Status,
+    are_members_unobserved: bool,
+) -> Result<ObservedEndpoint> {
+    match world.endpoints.observe(&instance.id).await {
+        // One agent may run the members and the endpoint. Continue, so that the status reports that the members cannot
+        // be observed. No decision uses the endpoint in that case.
+        Err(_) if are_members_unobserved => Ok(endpoint_as_recorded(status)),
+        seen => Ok(endpoint_from_view(seen?, status)),
+    }
 }
 
 /// The versions other than the desired one that members are recorded to run and that are not installed.
@@ -274,7 +209,7 @@ async fn missing_versions(world: &World, instance: &Instance, status: &Status) -
     Ok(missing)
 }
 
-fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEndpoint {
+fn endpoint_from_view(view: Option<EndpointView>, status: &Status) -> ObservedEndpoint {
     view.map_or_else(ObservedEndpoint::default, |view| ObservedEndpoint {
         serving: view.serving && Some(view.listen) == status.endpoint,
         trouble: view.trouble,

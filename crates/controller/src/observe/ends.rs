@@ -14,7 +14,7 @@ const MAX_CONSECUTIVE_ABANDONED: u8 = 3;
 /// The exits of an instance's processes since an observation began.
 pub(super) struct ProcessExits<'a> {
     pub id: &'a InstanceId,
-    pub changes: Receiver<InstanceId>,
+    pub changes: &'a mut Receiver<InstanceId>,
     /// How many observations before this one were abandoned in a row.
     pub in_a_row: &'a mut u8,
 }
@@ -54,7 +54,7 @@ mod tests {
     /// Whether a pending request is abandoned when a process of the instance `ended` exits.
     fn gives_way(ended: &str, in_a_row: &mut u8) -> bool {
         let (id, sender) = (InstanceId::parse("etcd-abcd1234").unwrap(), Sender::new(4));
-        let mut ends = ProcessExits { id: &id, changes: sender.subscribe(), in_a_row };
+        let mut ends = ProcessExits { id: &id, changes: &mut sender.subscribe(), in_a_row };
         sender.send(InstanceId::parse(ended).unwrap()).unwrap();
         ends.unless_process_exits(pending::<()>()).now_or_never().is_some_and(|outcome| outcome.unwrap_err().is_race())
     }
