@@ -18,8 +18,8 @@ def saved_forms(text):
     yield text.rstrip("\n").encode()
     yield (text + "\n \n").encode()
     yield text.replace("\n", "\r").encode()
-    for encoding in ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"):
-        yield text.replace("\n", "\r\n").encode(encoding)
+    for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
+        yield ("\ufeff" + text.replace("\n", "\r\n")).encode(encoding)
 
 
 def _cap_memory():
@@ -89,6 +89,7 @@ def test_api_parameters_are_the_same_in_every_saved_form(server):
     call = ("api", "call", "DescribeEtcdInstances", "--json", "-")
     for form in saved_forms('{\n  "Limit": 1\n}\n'):
         assert "TotalCount" in json.loads(run(server, *call, stdin=form))
+    assert "UTF-16 without a byte-order mark" in run(server, *call, stdin="{}".encode("utf-16-le"), code=1)
     assert "`Limit` appears twice" in run(server, *call, stdin=b'{"Limit": 1, "Limit": 2}', code=1)
 
 

@@ -6,13 +6,11 @@ use crate::{TextError, encoding::Decoder};
 
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// A stream that is [decoded](crate::decode) piece by piece. Its first 64 KiB decide the encoding.
+/// A stream that is [decoded](crate::decode) piece by piece.
 pub struct Chunks<R> {
     reader: R,
     limit: u64,
     total: u64,
-    /// The start of a character that the previous chunk cut off.
-    pending: Vec<u8>,
     decoder: Option<Decoder>,
     is_finished: bool,
 }
@@ -20,7 +18,7 @@ pub struct Chunks<R> {
 impl<R: Read> Chunks<R> {
     /// Accepts at most `limit` bytes from `reader`.
     pub fn new(reader: R, limit: u64) -> Self {
-        Self { reader, limit, total: 0, pending: Vec::new(), decoder: None, is_finished: false }
+        Self { reader, limit, total: 0, decoder: None, is_finished: false }
     }
 
     /// Returns the next piece, which may be empty, or `None` after the last.
@@ -28,20 +26,20 @@ impl<R: Read> Chunks<R> {
         if self.is_finished {
             return Ok(None);
         }
-        let count = (&mut self.reader).take(CHUNK_BYTES).read_to_end(&mut self.pending).map_err(TextError::Io)? as u64;
+
+        let mut bytes = Vec::new();
+        let count = (&mut self.reader).take(CHUNK_BYTES).read_to_end(&mut bytes).map_err(TextError::Io)? as u64;
         self.total += count;
         if self.total > self.limit {
             return Err(TextError::TooLarge { limit: self.limit });
         }
         self.is_finished = count < CHUNK_BYTES;
+
         let decoder = match &mut self.decoder {
             Some(decoder) => decoder,
-            unknown => unknown.insert(Decoder::detect(&self.pending)?),
+            unknown => unknown.insert(Decoder::new(&bytes)?),
         };
-        let whole = if self.is_finished { self.pending.len() } else { decoder.complete_prefix_len(&self.pending) };
-        let text = decoder.decode(&self.pending[..whole])?;
-        self.pending.drain(..whole);
-        Ok(Some(text))
+        decoder.decode(&bytes, self.is_finished).map(Some)
     }
 }
 
@@ -59,10 +57,18 @@ mod tests {
         for padding in (64 << 10) - 16..=64 << 10 {
             let start = "x".repeat(padding);
             let text = format!("{start}🚀\r\n\u{feff}订\u{feff}");
-            let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
             for bytes in [text.as_bytes(), &utf16] {
                 assert_eq!(joined(bytes, 1 << 20).unwrap().strip_prefix(&start), Some("🚀\n订\u{feff}"));
             }
+        }
+    }
+
+    #[test]
+    fn an_invalid_byte_at_the_end_of_a_chunk_is_named() {
+        for rest in [&b""[..], b"x"] {
+            let bytes = [&b"x".repeat((64 << 10) - 1)[..], b"\xe9", rest].concat();
+            assert!(matches!(joined(&bytes, 1 << 20), Err(TextError::NotUtf8 { line: 1, byte: 0xe9 })));
         }
     }
 

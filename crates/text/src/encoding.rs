@@ -1,77 +1,62 @@
 //! Turns the bytes of a text file into a string.
 
+use encoding_rs::{DecoderResult, Encoding, UTF_8};
+
 use crate::TextError;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Decodes UTF-8 or UTF-16, removes byte-order marks and turns CRLF and CR into LF.
+/// Decodes UTF-8, or UTF-16 with a byte-order mark. Removes such marks, and turns CRLF and CR into LF.
 ///
 /// A mark is removed from the start of every line, because `cat a b` leaves one in the middle. Other encodings are
 /// refused: a wrong guess would change the text silently.
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
-    Decoder::detect(bytes)?.decode(bytes)
+    Decoder::new(bytes)?.decode(bytes, true)
 }
 
 /// Decodes the consecutive pieces of one text.
-#[derive(Clone, Copy)]
 pub(crate) struct Decoder {
-    /// Reads a code unit of UTF-16. `None` for UTF-8.
-    unit: Option<fn([u8; 2]) -> u16>,
+    inner: encoding_rs::Decoder,
     previous: char,
     /// The line on which the next piece starts, counted from 1.
     line: usize,
+    /// The first byte of a character of UTF-8 that the previous piece may have cut off.
+    lead_byte: u8,
 }
 
 impl Decoder {
-    pub(crate) fn detect(start: &[u8]) -> Result<Self, TextError> {
-        let unit: Option<fn([u8; 2]) -> u16> = match start {
-            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(TextError::Utf32),
-            [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-            [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-            _ if looks_like_utf16(start, u16::from_le_bytes) => Some(u16::from_le_bytes),
-            _ if looks_like_utf16(start, u16::from_be_bytes) => Some(u16::from_be_bytes),
-            _ => None,
-        };
-        Ok(Self { unit, previous: '\n', line: 1 })
+    /// Takes the encoding from the byte-order mark that `start` begins with, if any.
+    pub(crate) fn new(start: &[u8]) -> Result<Self, TextError> {
+        if matches!(start, [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..]) {
+            return Err(TextError::Utf32);
+        }
+
+        let encoding = Encoding::for_bom(start).map_or(UTF_8, |(encoding, _)| encoding);
+        Ok(Self { inner: encoding.new_decoder_without_bom_handling(), previous: '\n', line: 1, lead_byte: 0 })
     }
 
-    /// Returns the length of `bytes` without an unfinished character at their end.
-    pub(crate) fn complete_prefix_len(&self, bytes: &[u8]) -> usize {
-        if let Some(unit) = self.unit {
-            let pairs = bytes.as_chunks().0;
-            let is_cut = pairs.last().is_some_and(|last| (0xd800..0xdc00).contains(&unit(*last)));
-            return 2 * (pairs.len() - usize::from(is_cut));
-        }
-        match str::from_utf8(bytes) {
-            Err(error) if error.error_len().is_none() => error.valid_up_to(),
-            _ => bytes.len(),
-        }
-    }
+    pub(crate) fn decode(&mut self, bytes: &[u8], is_last: bool) -> Result<String, TextError> {
+        let capacity = self.inner.max_utf8_buffer_length_without_replacement(bytes.len());
+        let mut valid = String::with_capacity(capacity.expect("a piece in memory is far smaller than `usize::MAX`"));
+        let (result, read) = self.inner.decode_to_string_without_replacement(bytes, &mut valid, is_last);
 
-    pub(crate) fn decode(&mut self, bytes: &[u8]) -> Result<String, TextError> {
-        let converted = self.unit.map(|unit| self.decode_utf16(bytes, unit)).transpose()?;
-        let text = converted.as_deref().map_or_else(|| self.decode_utf8(bytes), Ok)?;
-        match text.find('\0') {
-            Some(at) => Err(TextError::Nul { line: self.line_after(&text[..at]) }),
-            None => Ok(self.normalize_lines(text)),
+        let nul = valid.find('\0');
+        let text = self.normalize_lines(&valid[..nul.unwrap_or(valid.len())]);
+        let line = self.line;
+        if nul.is_some() {
+            return Err(TextError::Nul { line });
         }
-    }
 
-    fn decode_utf8<'a>(&self, bytes: &'a [u8]) -> Result<&'a str, TextError> {
-        str::from_utf8(bytes).map_err(|error| {
-            let (valid, rest) = bytes.split_at(error.valid_up_to());
-            TextError::NotUtf8 { line: self.line_after(&String::from_utf8_lossy(valid)), byte: rest[0] }
-        })
-    }
-
-    fn decode_utf16(&self, bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-        let broken = |valid: &str| TextError::BrokenUtf16 { line: self.line_after(valid) };
-        let mut text = String::with_capacity(bytes.len() / 2);
-        for character in char::decode_utf16(utf16_units(bytes, unit)) {
-            let character = character.map_err(|_| broken(&text))?;
-            text.push(character);
+        if let DecoderResult::Malformed(length, consumed_after) = result {
+            if self.inner.encoding() != UTF_8 {
+                return Err(TextError::BrokenUtf16 { line });
+            }
+            let start = read.checked_sub(usize::from(length + consumed_after));
+            return Err(TextError::NotUtf8 { line, byte: start.map_or(self.lead_byte, |start| bytes[start]) });
         }
-        if bytes.len().is_multiple_of(2) { Ok(text) } else { Err(broken(&text)) }
+
+        self.lead_byte = bytes.iter().rev().take(3).copied().find(|byte| *byte >= 0xc0).unwrap_or(0);
+        Ok(text)
     }
 
     fn normalize_lines(&mut self, text: &str) -> String {
@@ -93,37 +78,22 @@ impl Decoder {
         self.line += normal.matches('\n').count();
         normal
     }
-
-    fn line_after(mut self, text: &str) -> usize {
-        self.normalize_lines(text);
-        self.line
-    }
-}
-
-fn utf16_units(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = u16> {
-    bytes.as_chunks().0.iter().copied().map(unit)
-}
-
-/// Requires ASCII in the first character and in most others. Almost any bytes are valid UTF-16, so a weaker test would
-/// read UTF-8 with a stray NUL as Chinese.
-fn looks_like_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> bool {
-    let is_ascii = |unit: &u16| (1..0x80).contains(unit);
-    utf16_units(bytes, unit).next().as_ref().is_some_and(is_ascii)
-        && utf16_units(bytes, unit).filter(is_ascii).count() > bytes.len() / 4
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns `text` in every accepted encoding, with every line ending, with and without a byte-order mark.
+    /// Returns `text` in every accepted encoding, with every line ending and byte-order mark.
     fn saved_forms(text: &str) -> Vec<Vec<u8>> {
         let mut forms = Vec::new();
         for ending in ["\n", "\r\n", "\r"] {
             for mark in ["", "\u{feff}", "\u{feff}\u{feff}"] {
                 let text = format!("{mark}{}", text.replace('\n', ending));
-                forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-                forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+                if !mark.is_empty() {
+                    forms.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+                    forms.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+                }
                 forms.push(text.into_bytes());
             }
         }
@@ -157,6 +127,15 @@ mod tests {
             let encode = |text: &str| text.chars().map(u32::from).flat_map(order).collect::<Vec<_>>();
             assert!(matches!(decode(&encode("\u{feff}abc")), Err(TextError::Utf32)));
             assert!(matches!(decode(&encode("abc")), Err(TextError::Nul { line: 1 })));
+        }
+    }
+
+    #[test]
+    fn utf16_without_a_mark_is_refused_with_that_cause() {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<u8> = "pass word-密".encode_utf16().flat_map(order).collect();
+            let error = decode(&bytes).unwrap_err().to_string();
+            assert!(error.contains("UTF-16 without a byte-order mark"), "{error}");
         }
     }
 

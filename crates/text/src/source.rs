@@ -26,8 +26,10 @@ pub enum TextError {
         /// Counted from 1.
         line: usize,
     },
-    /// The text contains a NUL character.
-    #[error("line {line} contains a NUL byte, so the data is binary or in an unknown encoding; save the text as UTF-8")]
+    /// The text contains a NUL character, as UTF-16 does if it is read as UTF-8.
+    #[error(
+        "line {line} contains a NUL byte, so the data is binary or UTF-16 without a byte-order mark; save the text as UTF-8"
+    )]
     Nul {
         /// Counted from 1.
         line: usize,
