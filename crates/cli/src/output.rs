@@ -26,6 +26,7 @@ use console::{Term, measure_text_width};
 use serde_json::Value;
 
 pub use self::{list::ListPrinter, ui::Ui};
+pub use cetcd_text::format_bytes;
 
 /// The reader of stdout has exited, as in `cetcd list | head -1`. The command does not count as failed.
 #[derive(Debug, thiserror::Error)]
@@ -143,24 +144,6 @@ pub fn text(value: &Value) -> String {
     }
 }
 
-/// A number of bytes in binary units: 512 B, 1.5 MiB, 20 GiB.
-pub fn format_bytes(bytes: u64) -> String {
-    let mut unit = 1_u128;
-    let mut shown = String::new();
-    for name in ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"] {
-        let tenths = (u128::from(bytes) * 10 + unit / 2) / unit;
-        shown = match (tenths / 10, tenths % 10) {
-            (whole, 0) => format!("{whole} {name}"),
-            (whole, tenth) => format!("{whole}.{tenth} {name}"),
-        };
-        if tenths < 10_240 {
-            break;
-        }
-        unit *= 1024;
-    }
-    shown
-}
-
 /// The items of a JSON array. Any other value has none.
 pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
@@ -219,11 +202,5 @@ mod tests {
         let printed = printable(&value.to_string());
         assert!(printed.is_ascii());
         assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
-    }
-
-    #[test]
-    fn sizes_use_binary_units_with_a_space() {
-        let sizes = [0, 512, 1023, 1024, (1 << 20) - 1, 3 << 19, 20 << 30, u64::MAX].map(format_bytes);
-        assert_eq!(sizes, ["0 B", "512 B", "1023 B", "1 KiB", "1 MiB", "1.5 MiB", "20 GiB", "16 EiB"]);
     }
 }

@@ -38,7 +38,7 @@ pub enum TextError {
     #[error("it is binary (DER or PKCS #12), not PEM. Convert it, for example with `openssl x509 -inform der`")]
     Der,
     /// The input has more bytes than its limit.
-    #[error("it is larger than the limit of {}", format_limit(*.limit))]
+    #[error("it is larger than the limit of {}", crate::format_bytes(*.limit))]
     TooLarge {
         /// In bytes.
         limit: u64,
@@ -74,15 +74,6 @@ impl TextError {
 
     pub(crate) fn with_input_name(self, name: &str) -> Self {
         Self::Named { name: name.to_owned(), cause: Box::new(self) }
-    }
-}
-
-fn format_limit(bytes: u64) -> String {
-    match bytes.trailing_zeros() {
-        30..64 => format!("{} GiB", bytes >> 30),
-        20..30 => format!("{} MiB", bytes >> 20),
-        10..20 => format!("{} KiB", bytes >> 10),
-        _ => format!("{bytes} bytes"),
     }
 }
 
@@ -123,7 +114,7 @@ mod tests {
     #[test]
     fn limit_is_inclusive_and_stops_an_endless_stream() {
         assert_eq!(read_from(&b"abc"[..], "x", 3).unwrap(), "abc");
-        for (limit, shown) in [(3, "3 bytes"), (4 << 10, "4 KiB"), (1 << 20, "1 MiB")] {
+        for (limit, shown) in [(3, "3 B"), (4 << 10, "4 KiB"), (1 << 20, "1 MiB")] {
             let error = read_from(io::repeat(b'a'), "standard input", limit).unwrap_err();
             assert_eq!(
                 error.to_string(),
@@ -138,7 +129,7 @@ mod tests {
         for line in ["a上\r\n".as_bytes(), b"\xff\xfea\0\x0a\x4e\r\0\n\0"] {
             assert_eq!(read_line_from(line.chain(io::repeat(b'x')), "x", 100).unwrap(), "a上\n");
         }
-        assert!(read_line_from(io::repeat(b'x'), "x", 100).unwrap_err().to_string().ends_with("100 bytes"));
+        assert!(read_line_from(io::repeat(b'x'), "x", 100).unwrap_err().to_string().ends_with("100 B"));
     }
 
     #[test]

@@ -7,20 +7,7 @@ pub(super) struct Bytes(pub u64);
 
 impl Value for Bytes {
     fn english(&self) -> String {
-        let (mut tenths, mut unit) = (u128::from(self.0) * 10, "B");
-        let mut divisor = 1_u128;
-        for larger in ["KiB", "MiB", "GiB", "TiB", "PiB"] {
-            if tenths < 10_240 {
-                break;
-            }
-            divisor *= 1024;
-            tenths = (u128::from(self.0) * 10 + divisor / 2) / divisor;
-            unit = larger;
-        }
-        match (tenths / 10, tenths % 10) {
-            (whole, 0) => format!("{whole} {unit}"),
-            (whole, decimal) => format!("{whole}.{decimal} {unit}"),
-        }
+        cetcd_text::format_bytes(self.0)
     }
 
     fn chinese(&self) -> String {
