@@ -7,14 +7,13 @@ use cetcd_api::structures::{EtcdKubernetesObject, EtcdValue};
 use cetcd_core::base::visible::escaped_value;
 use cetcd_kube_storage::readable::Readable;
 use serde_json::Value;
+use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use crate::{
     declaration::Rare,
     output::{Ui, format_bytes, inform, one_line, say},
 };
 
-/// The most pairs of lines to compare. Beyond it, both objects are printed whole.
-const MAX_DIFF_LINE_PAIRS: usize = 4_000_000;
 /// The field that marks a value whose content is left out of JSON and YAML.
 pub const HIDDEN_FIELD: &str = "Hidden";
 /// Follows JSON or YAML that has such a value.
@@ -161,29 +160,35 @@ fn strip_values(data: &mut Value, show_secrets: bool) -> bool {
     }
 }
 
-/// Marks each line as removed or added. With `align`, the longest common subsequence is marked as unchanged.
+/// Marks each line as removed or added. With `align`, the lines that both have are marked as unchanged.
 fn diff_lines<'a>(before: &'a [String], after: &'a [String], align: bool) -> Vec<(char, &'a str)> {
-    let (mut lines, mut i, mut j) = (Vec::new(), 0, 0);
-    if align && before.len() * after.len() <= MAX_DIFF_LINE_PAIRS {
-        // The length of that subsequence for each pair of suffixes.
-        let mut common = vec![vec![0_u16; after.len() + 1]; before.len() + 1];
-        for (i, old) in before.iter().enumerate().rev() {
-            for (j, new) in after.iter().enumerate().rev() {
-                common[i][j] =
-                    if old == new { common[i + 1][j + 1] + 1 } else { common[i + 1][j].max(common[i][j + 1]) };
-            }
-        }
-        while let (Some(old), Some(new)) = (before.get(i), after.get(j)) {
-            let (sign, line) = match old == new {
-                true => (' ', old),
-                false if common[i + 1][j] >= common[i][j + 1] => ('-', old),
-                false => ('+', new),
-            };
-            lines.push((sign, line.as_str()));
-            (i, j) = (i + usize::from(sign != '+'), j + usize::from(sign != '-'));
+    let marked = |sign: char, lines: &'a [String]| lines.iter().map(move |line| (sign, line.as_str()));
+    if !align {
+        return marked('-', before).chain(marked('+', after)).collect();
+    }
+
+    let mut lines = Vec::new();
+    for change in capture_diff_slices(Algorithm::Myers, before, after) {
+        match change.as_tag_tuple() {
+            (DiffTag::Equal, old, _) => lines.extend(marked(' ', &before[old])),
+            (_, old, new) => lines.extend(marked('-', &before[old]).chain(marked('+', &after[new]))),
         }
     }
-    lines.extend(before[i..].iter().map(|line| ('-', line.as_str())));
-    lines.extend(after[j..].iter().map(|line| ('+', line.as_str())));
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn common_lines_are_unchanged_only_if_aligned() {
+        let before = ["a", "b", "c"].map(str::to_owned);
+        let after = ["a", "x", "c", "d"].map(str::to_owned);
+        let signs = |align| diff_lines(&before, &after, align).iter().map(|(sign, _)| *sign).collect::<String>();
+
+        assert_eq!(diff_lines(&before, &after, true)[1..3], [('-', "b"), ('+', "x")]);
+        assert_eq!(signs(true), " -+ +");
+        assert_eq!(signs(false), "---++++");
+    }
 }

@@ -68,26 +68,11 @@ pub fn unknown_variable_warning(name: &str) -> Option<String> {
         return None;
     }
     let name: String = name.chars().take(MAX_NAME_LEN).collect();
-    let nearest = SETTINGS.keys().min_by_key(|known| edit_distance(&name, known))?.to_ascii_uppercase();
+    let nearest = SETTINGS.keys().min_by_key(|known| strsim::levenshtein(&name, known))?.to_ascii_uppercase();
     Some(format!(
         "warning: {PREFIX}{} is not a setting and is ignored. The nearest setting is {PREFIX}{nearest}.",
         name.to_ascii_uppercase().escape_debug()
     ))
-}
-
-/// Levenshtein distance.
-fn edit_distance(from: &str, to: &str) -> usize {
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for a in from.bytes() {
-        let mut diagonal = row[0];
-        row[0] += 1;
-        for (column, b) in to.bytes().enumerate() {
-            let replaced = diagonal + usize::from(a != b);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[to.len()]
 }
 
 /// The fields that serde lists when it refuses the unknown key in `probe`. Empty if that key is not in a struct.
