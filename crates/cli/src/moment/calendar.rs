@@ -1,27 +1,23 @@
-//! Reads the dates that `date`, systemd, Git and Go print. They have the same parts in different orders.
+//! Reads the dates that `date`, systemd, Git and Go print.
 
-use jiff::{
-    Timestamp,
-    civil::{Date, Time},
-    tz::Offset,
-};
+use jiff::{Timestamp, civil::DateTime, tz::Offset};
 
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
+/// The forms of a date without its zone, for `strptime`.
+const FORMS: [&str; 10] = [
+    // cetcd, Go and systemd
+    "%F %T%.f",
+    "%Ft%T%.f",
+    "%F %R",
+    "%a %F %T%.f",
+    // `date` in English locales, and Git
+    "%a %b %d %T%.f %Y",
+    "%a %d %b %T %Y",
+    "%a %d %b %Y %T",
+    "%a %b %d %I:%M:%S %p %Y",
+    "%a %d %b %Y %I:%M:%S %p",
+    // `date -R`
+    "%a, %d %b %Y %T",
 ];
-const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-const CHINESE_WEEKDAYS: [&str; 7] = ["星期一", "星期二", "星期三", "星期四", "星期五", "星期六", "星期日"];
 /// Time zone abbreviations that have one meaning, with their UTC offsets in hours. Many others, such as CST and PST,
 /// have several.
 const ZONES: [(&str, i32); 12] = [
@@ -39,87 +35,42 @@ const ZONES: [(&str, i32); 12] = [
     ("kst", 9),
 ];
 
-#[derive(Default)]
-struct DateParts {
-    year: Option<i16>,
-    month: Option<i8>,
-    day: Option<i8>,
-    /// From 1 for Monday.
-    weekday: Option<i8>,
-    time: Option<Time>,
-    is_afternoon: Option<bool>,
-    offset_seconds: Option<i32>,
-}
-
 /// Reads `text`, which is in lower case. Returns `None` if a part is missing, unknown or in conflict with another.
 pub fn parse(text: &str) -> Option<Timestamp> {
     // systemd appends the age, and Go its monotonic clock.
     let text = text.split(';').next()?.split(" m=").next()?;
-    let mut parts = DateParts::default();
-    text.split_whitespace().try_for_each(|word| parts.read(word.trim_end_matches(',')))?;
-    let date = Date::new(parts.year?, parts.month?, parts.day?).ok()?;
-    if parts.weekday.is_some_and(|weekday| weekday != date.weekday().to_monday_one_offset()) {
-        return None;
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+
+    // `strptime` reads no abbreviations, so the zone is taken out first.
+    let at = words.iter().position(|word| zone_offset(word).is_some())?;
+    let zone = words.remove(at);
+    let offset = zone_offset(zone)?;
+    // Go prints the zone's name after its offset.
+    if zone.starts_with(['+', '-']) && matches!(words[at..], [last] if may_be_zone_name(last, offset)) {
+        words.truncate(at);
     }
-    let time = parts.time?;
-    let hour = match parts.is_afternoon {
-        None => time.hour(),
-        Some(is_afternoon) if (1..=12).contains(&time.hour()) => time.hour() % 12 + 12 * i8::from(is_afternoon),
-        Some(_) => return None,
-    };
-    let local = date.to_datetime(time.with().hour(hour).build().ok()?);
-    Offset::from_seconds(parts.offset_seconds?).ok()?.to_timestamp(local).ok()
+
+    let rest = words.join(" ");
+    let local = FORMS.iter().find_map(|form| DateTime::strptime(form, &rest).ok())?;
+    // `%Y` would read 26 as a year of the first century.
+    offset.to_timestamp(local).ok().filter(|_| local.year() >= 1000)
 }
 
-impl DateParts {
-    fn read(&mut self, word: &str) -> Option<()> {
-        let is_number = word.bytes().all(|byte| byte.is_ascii_digit());
-        if let Some(month) = name_position(word, &MONTHS).or_else(|| word.strip_suffix('月')?.parse().ok()) {
-            set_if_consistent(&mut self.month, month)
-        } else if let Some(weekday) = name_position(word, &WEEKDAYS).or_else(|| name_position(word, &CHINESE_WEEKDAYS))
-        {
-            set_if_consistent(&mut self.weekday, weekday)
-        } else if let Some((_, hours)) = ZONES.iter().find(|(name, _)| *name == word) {
-            set_if_consistent(&mut self.offset_seconds, hours * 3600)
-        } else if word.starts_with(['+', '-']) {
-            set_if_consistent(&mut self.offset_seconds, offset_seconds(word)?)
-        } else if matches!(word, "am" | "pm") {
-            set_if_consistent(&mut self.is_afternoon, word == "pm")
-        } else if (is_number && word.len() == 4) || word.ends_with('年') {
-            set_if_consistent(&mut self.year, word.trim_end_matches('年').parse().ok()?)
-        } else if is_number || word.ends_with('日') {
-            set_if_consistent(&mut self.day, word.trim_end_matches('日').parse().ok()?)
-        } else if word.bytes().all(|byte| byte.is_ascii_alphabetic()) {
-            // Go prints the zone's abbreviation after its offset.
-            self.offset_seconds.map(drop)
-        } else if let Some((date, time)) = word.split_once('t') {
-            self.read(date).and_then(|()| self.read(time))
-        } else if let Some(zone) = word.find(['+', '-', 'z']).filter(|at| word[..*at].contains(':')) {
-            self.read(&word[..zone]).and_then(|()| self.read(&word[zone..]))
-        } else if word.contains(':') {
-            set_if_consistent(&mut self.time, word.parse().ok()?)
-        } else {
-            let date: Date = word.replace('/', "-").parse().ok()?;
-            set_if_consistent(&mut self.year, date.year())
-                .and(set_if_consistent(&mut self.month, date.month()))
-                .and(set_if_consistent(&mut self.day, date.day()))
-        }
+/// Reads one of [`ZONES`], `+08`, `+0800` or `+08:00`.
+fn zone_offset(word: &str) -> Option<Offset> {
+    if word.starts_with(['+', '-']) {
+        let midnight: Timestamp = format!("1970-01-01T00:00:00{word}").parse().ok()?;
+        return Offset::from_seconds(i32::try_from(-midnight.as_second()).ok()?).ok();
     }
+
+    let (_, hours) = ZONES.iter().find(|(name, _)| *name == word)?;
+    Offset::from_seconds(hours * 3600).ok()
 }
 
-/// Fails if the part already has another value.
-fn set_if_consistent<T: PartialEq + Copy>(part: &mut Option<T>, value: T) -> Option<()> {
-    (*part.get_or_insert(value) == value).then_some(())
-}
-
-/// The position, from 1, of `word` in `names`. `word` may be a full name or its first three letters.
-fn name_position(word: &str, names: &[&str]) -> Option<i8> {
-    let is_meant = |name: &str| name == word || (word.len() == 3 && word.is_ascii() && name.starts_with(word));
-    names.iter().zip(1..).find(|(name, _)| is_meant(name)).map(|(_, number)| number)
-}
-
-/// Reads `+08`, `+0800` or `+08:00`.
-fn offset_seconds(word: &str) -> Option<i32> {
-    let midnight: Timestamp = format!("1970-01-01T00:00:00{word}").parse().ok()?;
-    i32::try_from(-midnight.as_second()).ok()
+fn may_be_zone_name(word: &str, offset: Offset) -> bool {
+    match zone_offset(word) {
+        Some(known) => known == offset,
+        // The length rules out AM and PM.
+        None => word.len() > 2 && word.bytes().all(|byte| byte.is_ascii_alphabetic()),
+    }
 }
