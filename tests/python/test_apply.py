@@ -148,8 +148,8 @@ def test_name_that_looks_like_an_id_is_resolved(server, instance):
 def test_printed_text_stays_text(server, instance, tmp_path):
     directory = tmp_path.resolve() / "Bob's $HOME; files"
     assert f"--cacert={directory}/ca.crt" in shlex.split(cetcd(server, "credentials", NAME, "--write", str(directory)))
-    assert "Description: '12:30'" in cetcd(server, "get", NAME, "-o", "yaml")
-    assert "AutoUpgrade: 'off'" in cetcd(
+    assert 'Description: "12:30"' in cetcd(server, "get", NAME, "-o", "yaml")
+    assert 'AutoUpgrade: "off"' in cetcd(
         server, "api", "call", "DescribeEtcdConfiguration", "--json", json.dumps({"InstanceId": NAME}), "-o", "yaml"
     )
     assert "one\\ntwo\\u202e" in output_of_diff(server, json.dumps({"Name": NAME, "Description": "one\ntwo\u202e"}))

@@ -61,7 +61,7 @@ def test_every_command_shows_objects_and_hides_secrets(own_server: Server, versi
         shown = run(*command, "--prefix", "/registry/")
         assert "    kind: Deployment\n" in shown
         assert change in shown
-        assert shown.count("password: '(hidden)'") == 2
+        assert shown.count("password: (hidden)") == 2
         assert PASSWORD not in shown
         assert "encrypted by Kubernetes with aescbc:key1" in shown
         assert r"a\\r\r" in shown

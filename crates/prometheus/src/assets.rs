@@ -1,5 +1,7 @@
 //! Embeds the rules and dashboards of `deploy/` in the binary, so that no extra files must be installed.
 
+use cetcd_core::base::yaml;
+
 /// An embedded file.
 #[derive(Debug, Clone, Copy)]
 pub struct Asset {
@@ -14,7 +16,7 @@ impl Asset {
     /// shows that.
     pub fn is_version(&self, text: &str) -> bool {
         let identity = |text: &str| {
-            let content: serde_json::Value = serde_json::from_str(text).or_else(|_| serde_yaml::from_str(text)).ok()?;
+            let content = serde_json::from_str(text).ok().or_else(|| yaml::from_slice(text.as_bytes()))?;
             content["uid"].as_str().or(content["groups"][0]["name"].as_str()).map(str::to_owned)
         };
         identity(text).is_some_and(|found| Some(found) == identity(self.text))

@@ -90,7 +90,7 @@ pub fn configured_instances(dir: &Path) -> BTreeSet<InstanceId> {
     let mut found: BTreeSet<_> =
         names(&dir.join("instances")).iter().filter_map(|name| InstanceId::parse(name)).collect();
     let main = std::fs::read(dir.join(MAIN_CONFIG_FILE)).ok();
-    let main: Option<Value> = main.and_then(|text| serde_yaml::from_slice(&text).ok());
+    let main = main.and_then(|text| cetcd_core::base::yaml::from_slice(&text));
     let jobs = main.iter().filter_map(|main| main["scrape_configs"].as_array()).flatten();
     found.extend(jobs.filter_map(|job| InstanceId::parse(job["job_name"].as_str()?)));
     found
@@ -182,7 +182,7 @@ fn salt(wanted: &DesiredPrometheus, ours: &ManagedSettings) -> [u8; 16] {
 }
 
 pub fn yaml(value: &Value) -> Vec<u8> {
-    serde_yaml::to_string(value).expect("keys are text and no serializer fails").into_bytes()
+    cetcd_core::base::yaml::to_string(value).into_bytes()
 }
 
 #[cfg(test)]

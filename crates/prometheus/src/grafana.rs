@@ -128,7 +128,8 @@ mod tests {
     fn it_is_provisioned_with_the_prometheus_and_every_dashboard() {
         let files = files(&ours("secret"), Path::new("/g/config"), Path::new("/g/data"), Path::new("/bundled"));
         let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
-        let source: serde_json::Value = serde_yaml::from_str(&text("provisioning/datasources/cetcd.yaml")).unwrap();
+        let source: serde_json::Value =
+            cetcd_core::base::yaml::from_slice(text("provisioning/datasources/cetcd.yaml").as_bytes()).unwrap();
         assert_eq!(source["datasources"][0]["url"], "http://127.0.0.9:9090");
         assert_eq!(source["datasources"][0]["secureJsonData"]["basicAuthPassword"], "of prometheus");
         assert!(text("provisioning/dashboards/cetcd.yaml").contains("/g/config/dashboards"));

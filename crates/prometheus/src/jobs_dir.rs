@@ -71,7 +71,7 @@ fn own_jobs(dir: &Path) -> Vec<OwnJob> {
 /// Returns `None` if the file is unreadable, or somebody else wrote it.
 fn read_own_job(dir: &Path, instance: InstanceId) -> Option<OwnJob> {
     let file = job_file(&instance);
-    let config: Value = serde_yaml::from_slice(&read(&dir.join(&file))?).ok()?;
+    let config: Value = cetcd_core::base::yaml::from_slice(&read(&dir.join(&file))?)?;
     let [job] = config["scrape_configs"].as_array()?.as_slice() else { return None };
 
     let discovery = &job["http_sd_configs"][0];

@@ -82,7 +82,7 @@ chapter('a value is shown exactly, and a Secret only on request', async ({ page,
   await page.getByText('"id": 7587869753155676417,').waitFor();
   await page.locator('pre mark').getByText('\\u{200b}').waitFor();
   await open('secret', '{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVudGVyMg=="}}');
-  await page.getByText("password: '(hidden)'").waitFor();
+  await page.getByText('password: (hidden)').waitFor();
   await page.getByRole('tab', { name: 'Raw' }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: 'Show secret data' }).click();
   await page.getByText('password: aHVudGVyMg==').waitFor();

@@ -40,7 +40,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: web
-  creationTimestamp: '1970-01-01T00:01:00Z'
+  creationTimestamp: \"1970-01-01T00:01:00Z\"
 spec:
   replicas: 0
   template:
@@ -52,7 +52,7 @@ spec:
       - name: app
         resources:
           limits:
-            cpu: '1m'
+            cpu: 1m
   field999: later
 ";
     let shown = yaml(&stored("apps/v1", "Deployment", &[field(1, metadata), field(2, spec)]), false).unwrap();
@@ -83,7 +83,7 @@ fn no_part_of_a_secret_shows_its_data() {
             assert!(!leaks(&shown.unwrap_or_else(|| String::from_utf8_lossy(start).into_owned())), "{length}");
         }
     }
-    assert!(yaml(&protobuf, false).unwrap().text.contains("data:\n  password: '(hidden)'\n"));
+    assert!(yaml(&protobuf, false).unwrap().text.contains("data:\n  password: (hidden)\n"));
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn text(files: &Files, name: &str) -> String {
 
 fn main_file(service: &ApiTarget) -> Value {
     let files = files_for_managed(&wanted(), &ours(), service, 15).unwrap();
-    serde_yaml::from_str(&text(&files, MAIN_CONFIG_FILE)).unwrap()
+    cetcd_core::base::yaml::from_slice(text(&files, MAIN_CONFIG_FILE).as_bytes()).unwrap()
 }
 
 #[test]
@@ -81,14 +81,14 @@ fn the_password_is_in_no_file_and_its_hash_is_the_same_each_time() {
         let text = String::from_utf8_lossy(text);
         assert!(!text.contains("drawn") && !text.contains("hunter2"), "{}", name.display());
     }
-    let web: Value = serde_yaml::from_str(&text(&first, WEB_CONFIG_FILE)).unwrap();
+    let web: Value = cetcd_core::base::yaml::from_slice(text(&first, WEB_CONFIG_FILE).as_bytes()).unwrap();
     assert!(bcrypt::verify("drawn", web["basic_auth_users"][USER].as_str().unwrap()).unwrap());
 }
 
 #[test]
 fn elsewhere_a_job_is_a_file_with_absolute_paths() {
     let files = files_for_external(&wanted(), &service(), Path::new("/jobs"));
-    let job: Value = serde_yaml::from_str(&text(&files, "etcd-aaaaaaaa.yml")).unwrap();
+    let job: Value = cetcd_core::base::yaml::from_slice(text(&files, "etcd-aaaaaaaa.yml").as_bytes()).unwrap();
     let job = &job["scrape_configs"][0];
     assert_eq!(job["tls_config"]["ca_file"], "/jobs/instances/etcd-aaaaaaaa/ca.pem");
     assert_eq!(job["http_sd_configs"][0]["authorization"]["credentials_file"], "/jobs/token");
