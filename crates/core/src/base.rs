@@ -11,6 +11,7 @@ pub mod presence;
 pub mod quorum;
 pub mod shell;
 pub mod upgrade;
+pub mod url;
 pub mod version;
 pub mod visible;
 pub mod window;

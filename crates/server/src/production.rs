@@ -1,9 +1,9 @@
 //! Checks whether the settings are ready for production.
 
-use std::{fs, net::IpAddr, path::Path};
+use std::{fs, path::Path};
 
 use cetcd_backup::Location;
-use cetcd_core::desired::production::Setup;
+use cetcd_core::{base::url::is_loopback, desired::production::Setup};
 
 use crate::settings::Settings;
 
@@ -45,16 +45,6 @@ fn is_remote(location: Location) -> bool {
             is_mounted(&folder) || folder.canonicalize().is_ok_and(|resolved| is_mounted(&resolved))
         }
     }
-}
-
-fn is_loopback(url: &str) -> bool {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let host = match rest.strip_prefix('[') {
-        Some(bracketed) => bracketed.split(']').next(),
-        None => rest.split([':', '/']).next(),
-    };
-    let host = host.unwrap_or_default();
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 fn is_on_network_mount(folder: &Path, mounts: &str) -> bool {

@@ -145,7 +145,7 @@ fn with_credentials(global: &Global, login: &Login, name: &str, context: Context
 /// Adds a missing scheme. The default is HTTPS except on loopback, the only place where a server accepts plain HTTP.
 fn with_scheme(url: &str) -> String {
     let url = url.trim().trim_end_matches('/');
-    match (url.contains("://"), address::is_loopback(url)) {
+    match (url.contains("://"), address::is_loopback(&format!("http://{url}"))) {
         (true, _) => url.to_owned(),
         (false, true) => format!("http://{url}"),
         (false, false) => format!("https://{url}"),

@@ -47,7 +47,8 @@ pub fn secret_value<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
 
 /// The instance that a connection Secret points at.
 fn instance_id_from_secret(secret: &Secret) -> Option<InstanceId> {
-    InstanceId::parse(secret_value(secret, "endpoint")?.split_once("://")?.1.split_once('.')?.0)
+    let host = cetcd_core::base::url::host(secret_value(secret, "endpoint")?);
+    InstanceId::parse(host.split_once('.')?.0)
 }
 
 fn refers_to(owner: &OwnerReference, resource: &EtcdInstance) -> bool {

@@ -92,7 +92,8 @@ fn try_startup_advice(problem: &str, flags: &[Variable]) -> Result<String> {
 
 /// Compose does not tell a container the name of its service, but etcd often advertises it.
 fn guess_name(all: &[Variable]) -> String {
-    let advertised = all.iter().filter(|one| one.name.contains("ADVERTISE")).map(|one| address::host(&one.value));
+    let advertised =
+        all.iter().filter(|one| one.name.contains("ADVERTISE")).flat_map(|one| one.value.split(',')).map(address::host);
     let mut names = advertised.filter(|host| *host != "localhost" && host.parse::<IpAddr>().is_err());
     names.find(|host| cetcd_pki::check_host_name(host).is_ok()).unwrap_or("etcd").to_owned()
 }
