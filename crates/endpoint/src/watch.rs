@@ -1,76 +1,46 @@
 //! Detects changes to the files in a folder.
 
-#[cfg(target_os = "linux")]
-pub use self::linux::Watch;
-#[cfg(not(target_os = "linux"))]
-pub use self::other::Watch;
+use std::{io, os::fd::OwnedFd, path::Path};
 
-#[cfg(target_os = "linux")]
-mod linux {
-    use std::{io, mem::MaybeUninit, os::fd::OwnedFd, path::Path};
+use tokio::io::{Interest, unix::AsyncFd};
 
-    use rustix::fs::inotify;
-    use tokio::io::unix::AsyncFd;
+/// Watches one folder by inotify.
+pub struct Watch(AsyncFd<OwnedFd>);
 
-    /// Watches one folder by inotify.
-    pub struct Watch(AsyncFd<OwnedFd>);
+impl Watch {
+    /// Watches `dir` from now on.
+    pub fn new(dir: &Path) -> io::Result<Self> {
+        // This constructor is deprecated because a descriptor may be closed while in use. That cannot happen to an
+        // `OwnedFd`.
+        #[allow(deprecated, reason = "its successor is unsafe, which nothing here is")]
+        Ok(Self(AsyncFd::new(open_inotify(dir)?)?))
+    }
 
-    impl Watch {
-        /// Watches `dir` from now on.
-        pub fn new(dir: &Path) -> io::Result<Self> {
-            let fd = inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK)?;
-            let flags = inotify::WatchFlags::CLOSE_WRITE
-                | inotify::WatchFlags::MOVED_TO
-                | inotify::WatchFlags::MOVED_FROM
-                | inotify::WatchFlags::DELETE;
-            inotify::add_watch(&fd, dir, flags)?;
-            // This constructor is deprecated because a descriptor may be closed while in use. That cannot happen to an
-            // `OwnedFd`.
-            #[allow(deprecated, reason = "its successor is unsafe, which nothing here is")]
-            Ok(Self(AsyncFd::new(fd)?))
-        }
-
-        /// Waits for any change. The caller rereads the whole folder, so lost events do not matter.
-        pub async fn changed(&mut self) -> io::Result<()> {
-            loop {
-                let mut ready = self.0.readable().await?;
-                let mut buffer = [MaybeUninit::uninit(); 4096];
-                let mut events = 0;
-                let mut reader = inotify::Reader::new(ready.get_inner(), &mut buffer);
-                loop {
-                    match reader.next() {
-                        Ok(_) => events += 1,
-                        Err(rustix::io::Errno::AGAIN) => break,
-                        Err(rustix::io::Errno::INTR) => {}
-                        Err(error) => return Err(error.into()),
-                    }
-                }
-                ready.clear_ready();
-                if events > 0 {
-                    return Ok(());
-                }
-            }
-        }
+    /// Waits for any change. The caller rereads the whole folder, so the events themselves do not matter.
+    pub async fn changed(&mut self) -> io::Result<()> {
+        self.0.async_io(Interest::READABLE, discard_events).await
     }
 }
 
+/// Empties the queue of events. Fails with `WouldBlock` if it was empty.
+fn discard_events(inotify: &OwnedFd) -> io::Result<()> {
+    let mut buffer = [0_u8; 4096];
+    rustix::io::read(inotify, &mut buffer)?;
+    while rustix::io::read(inotify, &mut buffer).is_ok() {}
+    Ok(())
+}
+
+#[cfg(target_os = "linux")]
+fn open_inotify(dir: &Path) -> io::Result<OwnedFd> {
+    use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+
+    let fd = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
+    let flags = WatchFlags::CLOSE_WRITE | WatchFlags::MOVED_TO | WatchFlags::MOVED_FROM | WatchFlags::DELETE;
+    inotify::add_watch(&fd, dir, flags)?;
+    Ok(fd)
+}
+
 #[cfg(not(target_os = "linux"))]
-mod other {
-    use std::{io, path::Path, time::Duration};
-
-    /// The fallback for systems without inotify, which polls.
-    pub struct Watch;
-
-    impl Watch {
-        /// Never fails.
-        pub fn new(_dir: &Path) -> io::Result<Self> {
-            Ok(Self)
-        }
-
-        /// Waits for one polling interval.
-        pub async fn changed(&mut self) -> io::Result<()> {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            Ok(())
-        }
-    }
+fn open_inotify(_dir: &Path) -> io::Result<OwnedFd> {
+    Err(io::ErrorKind::Unsupported.into())
 }

@@ -34,7 +34,7 @@ fn proc_dir(pid: i32) -> PathBuf {
     PathBuf::from(format!("/proc/{pid}"))
 }
 
-/// The first open file of the process whose path ends with `ending`. Always `None` on a system without `/proc`. Blocks.
+/// The first open file of the process whose path ends with `ending`. Blocks.
 pub fn find_open_file(pid: i32, ending: &str) -> Option<OpenFile> {
     fs::read_dir(proc_dir(pid).join("fd")).ok()?.flatten().find_map(|descriptor| {
         let link = fs::read_link(descriptor.path()).ok()?;
@@ -69,7 +69,7 @@ pub fn is_systemd_service(pid: i32) -> bool {
     environment.split(|byte| *byte == 0).any(|variable| variable == own.as_bytes())
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;

@@ -56,13 +56,11 @@ fn parse_member_path(path: &str) -> Option<(InstanceId, u32)> {
 
 /// Requests the metrics from the socket in a member's folder.
 async fn fetch_member_metrics(folder: &Path, wanted: &HeaderMap) -> Result<Response<Body>, AnyError> {
-    let socket = if cfg!(target_os = "linux") {
-        // A socket's path is limited to 107 bytes, which a path in the data directory may exceed.
-        let folder = File::open(folder).await?;
-        UnixStream::connect(format!("/proc/self/fd/{}/{METRICS_SOCKET}", folder.as_raw_fd())).await?
-    } else {
-        UnixStream::connect(folder.join(METRICS_SOCKET)).await?
-    };
+    // A socket's path is limited to 107 bytes, which a path in the data directory may exceed.
+    let folder = File::open(folder).await?;
+    let socket = UnixStream::connect(format!("/proc/self/fd/{}/{METRICS_SOCKET}", folder.as_raw_fd())).await?;
+    drop(folder);
+
     let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
     // The task finishes with the response, or when the client disconnects.
     tokio::spawn(connection);

@@ -1,4 +1,4 @@
-//! Assigns addresses to members and endpoints: a loopback address each, or free ports if the system has only 127.0.0.1.
+//! Assigns addresses to members and endpoints: a loopback address each, or free ports on 127.0.0.1.
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -29,7 +29,7 @@ pub(super) const LAST_BLOCK: u8 = 250;
 /// How addresses are assigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AddressMode {
-    /// On Linux, a loopback block that is chosen at random once per data directory. Elsewhere, free ports.
+    /// A loopback block that is chosen at random once per data directory.
     #[default]
     Auto,
     /// Addresses in 127.B.0.0/16, where B is this number.
@@ -118,8 +118,6 @@ impl AddressScheme {
         match mode {
             AddressMode::Block(block) => Ok(Self::Block(block)),
             AddressMode::Ports => Ok(Self::Ports),
-            // Only Linux has all of 127.0.0.0/8 on its loopback interface by default.
-            AddressMode::Auto if !cfg!(target_os = "linux") => Ok(Self::Ports),
             AddressMode::Auto => {
                 let path = root.join("address-block");
                 let keep = || -> io::Result<u8> {
@@ -231,12 +229,10 @@ mod tests {
             AddressScheme::Block(block) => block,
             AddressScheme::Ports => unreachable!("blocks are used on Linux"),
         };
-        if cfg!(target_os = "linux") {
-            let drawn = block(AddressScheme::open(dir.path(), AddressMode::Auto).unwrap());
-            assert!((FIRST_BLOCK..=LAST_BLOCK).contains(&drawn));
-            assert_eq!(drawn, block(AddressScheme::open(dir.path(), AddressMode::Auto).unwrap()));
-            assert_eq!(7, block(AddressScheme::open(dir.path(), AddressMode::Block(7)).unwrap()));
-        }
+        let drawn = block(AddressScheme::open(dir.path(), AddressMode::Auto).unwrap());
+        assert!((FIRST_BLOCK..=LAST_BLOCK).contains(&drawn));
+        assert_eq!(drawn, block(AddressScheme::open(dir.path(), AddressMode::Auto).unwrap()));
+        assert_eq!(7, block(AddressScheme::open(dir.path(), AddressMode::Block(7)).unwrap()));
     }
 
     #[test]

@@ -53,20 +53,11 @@ impl Handle {
         }
     }
 
-    #[cfg(target_os = "linux")]
     fn send(&self, signal: Signal) -> rustix::io::Result<()> {
-        match &self.pidfd {
-            Some(pidfd) => rustix::process::pidfd_send_signal(pidfd, signal),
-            None => self.send_by_pid(signal),
+        #[cfg(target_os = "linux")]
+        if let Some(pidfd) = &self.pidfd {
+            return rustix::process::pidfd_send_signal(pidfd, signal);
         }
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn send(&self, signal: Signal) -> rustix::io::Result<()> {
-        self.send_by_pid(signal)
-    }
-
-    fn send_by_pid(&self, signal: Signal) -> rustix::io::Result<()> {
         match rustix::process::Pid::from_raw(self.identity.pid) {
             Some(pid) if self.identity.is_running() => rustix::process::kill_process(pid, signal),
             _ => Ok(()),

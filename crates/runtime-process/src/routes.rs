@@ -13,7 +13,6 @@ const MAX_ROUTES: usize = 1024;
 
 /// Returns this host's address for clients in the `allowed` networks, or `None` if it has no route to any of them.
 pub fn local_address_for(allowed: &[IpNet]) -> Option<IpAddr> {
-    // Only Linux has this table. The lookups for the allowed networks work without it.
     let table = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
     choose_address(allowed, &parse_destinations(&table), source_address_for)
 }

@@ -89,7 +89,6 @@ pub fn start(log: &Log) -> Result<Guard> {
 /// Rotates the file that standard error is appended to, if it is one. A journal or a container's runtime does that itself.
 pub async fn rotate_stderr_file(mib: u64) {
     // Without O_APPEND the next line would be written at the old offset, behind a hole.
-    #[cfg(target_os = "linux")]
     if !rustix::fs::fcntl_getfl(io::stderr()).is_ok_and(|flags| flags.contains(rustix::fs::OFlags::APPEND)) {
         return;
     }

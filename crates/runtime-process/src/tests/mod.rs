@@ -40,10 +40,6 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// that was just found free.
 fn own_addresses() -> AddressMode {
     static TAKEN: AtomicU8 = AtomicU8::new(0);
-    // Only Linux has all of 127.0.0.0/8 on its loopback interface by default.
-    if !cfg!(target_os = "linux") {
-        return AddressMode::Ports;
-    }
     // Offset by the pid, so that other test processes start at other blocks.
     let number = std::process::id() + u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
     AddressMode::Block(FIRST_BLOCK + u8::try_from(number % u32::from(LAST_BLOCK - FIRST_BLOCK)).unwrap())
