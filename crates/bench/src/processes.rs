@@ -9,13 +9,14 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use procfs_core::{FromRead, Uptime, process::Stat};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The environment variable of every member and endpoint. Its value is the process's directory.
 pub const MARKER_ENV_VAR: &str = "CETCD_MEMBER";
 
 /// Linux reports process times in hundredths of a second, regardless of the kernel's own tick rate.
-const TICKS_PER_SECOND: f64 = 100.0;
+const MILLIS_PER_TICK: u64 = 10;
 
 /// How long a process may take to exit after SIGTERM.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(15);
@@ -156,28 +157,26 @@ pub fn resident_memory(pid: u32) -> Result<ResidentMemory> {
 
 /// Seconds of processor time that the process has used.
 pub fn processor_seconds(pid: u32) -> Result<f64> {
-    // utime and stime.
-    Ok((read_stat_field(pid, 11)? + read_stat_field(pid, 12)?) / TICKS_PER_SECOND)
+    let stat = read_stat(pid)?;
+    Ok(seconds_of_ticks(stat.utime + stat.stime))
 }
 
 /// The process's start time in seconds since boot, to a hundredth.
 pub fn start_time_since_boot(pid: u32) -> Result<f64> {
-    Ok(read_stat_field(pid, 19)? / TICKS_PER_SECOND)
+    Ok(seconds_of_ticks(read_stat(pid)?.starttime))
 }
 
 /// The seconds since boot, to a hundredth. [`start_time_since_boot`] uses the same clock.
 pub fn uptime() -> Result<f64> {
-    let text = fs::read_to_string("/proc/uptime")?;
-    let seconds = text.split(' ').next().and_then(|seconds| seconds.parse().ok());
-    seconds.context("the system does not tell how long it runs")
+    Ok(Uptime::from_file("/proc/uptime")?.uptime)
 }
 
-/// Reads a numeric field of `/proc/PID/stat`. Fields are counted from after the name, which may contain anything.
-fn read_stat_field(pid: u32, field: usize) -> Result<f64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).context("the process has ended")?;
-    let fields = text.rsplit_once(") ").map(|(_, fields)| fields);
-    let ticks = fields.and_then(|fields| fields.split(' ').nth(field)?.parse().ok());
-    ticks.context("the system does not tell the times of processes")
+fn read_stat(pid: u32) -> Result<Stat> {
+    Stat::from_file(format!("/proc/{pid}/stat")).context("the process has ended")
+}
+
+fn seconds_of_ticks(ticks: u64) -> f64 {
+    Duration::from_millis(ticks * MILLIS_PER_TICK).as_secs_f64()
 }
 
 #[cfg(test)]

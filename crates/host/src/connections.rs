@@ -16,13 +16,15 @@ pub fn peer_idle_times(pid: i32) -> Option<Vec<Duration>> {
 mod linux {
     use std::{
         collections::{BTreeMap, BTreeSet},
-        fs::{self, File},
+        fs::File,
         io::{self, Read, Write},
         net::{IpAddr, SocketAddr},
         time::Duration,
     };
 
     use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with, sockopt};
+
+    use crate::open_files::socket_inodes;
 
     const AF_INET: u8 = 2;
     const AF_INET6: u8 = 10;
@@ -75,12 +77,6 @@ mod linux {
         }
         // If no listener is found, the server is in another network namespace, which the dump does not cover.
         if listening.is_empty() { Err(io::ErrorKind::NotFound.into()) } else { Ok(shortest.into_values().collect()) }
-    }
-
-    fn socket_inodes(pid: i32) -> io::Result<BTreeSet<u32>> {
-        let files = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten();
-        let targets = files.filter_map(|file| fs::read_link(file.path()).ok());
-        Ok(targets.filter_map(|to| to.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()).collect())
     }
 
     /// The established and the listening TCP sockets that have one of these inodes.

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use crate::Cgroups;
+
 /// A container has its own control group mounted here.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// The files with the limit and with the count of kills, in cgroup v2 and v1.
@@ -32,26 +34,23 @@ pub struct SharedMemoryLimit {
 
 /// Returns the tightest memory limit that this process shares with a process of the program `name`. Blocks.
 pub fn memory_limit_shared_with(name: &str) -> Option<SharedMemoryLimit> {
-    let membership = fs::read_to_string("/proc/self/cgroup").ok()?;
     let is_named = |pid: &str| fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|comm| comm.trim() == name);
-    tightest_shared_limit(Path::new(CGROUP_ROOT), &membership, &is_named)
+    tightest_shared_limit(Path::new(CGROUP_ROOT), &Cgroups::own(), &is_named)
 }
 
-fn tightest_shared_limit(root: &Path, membership: &str, is_wanted: &dyn Fn(&str) -> bool) -> Option<SharedMemoryLimit> {
-    let path_of = |controller: &str| {
-        membership.lines().find_map(|line| {
-            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-            controllers.split(',').any(|one| one == controller).then(|| Path::new(path.trim_start_matches('/')))
-        })
-    };
-    let (root, own, accounting) = match path_of("memory") {
+fn tightest_shared_limit(
+    root: &Path,
+    membership: &Cgroups,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> Option<SharedMemoryLimit> {
+    let (root, own, accounting) = match membership.v1("memory") {
         Some(own) => (root.join("memory"), own, V1_ACCOUNTING),
-        None => (root.to_owned(), path_of("")?, V2_ACCOUNTING),
+        None => (root.to_owned(), membership.v2()?, V2_ACCOUNTING),
     };
 
     // In a container, `own` may be the path on the host, although the container's cgroup is mounted at `root`.
     // Checking every ancestor covers that case, because the last one is `root`.
-    let groups = own.ancestors().map(|group| root.join(group));
+    let groups = Path::new(own).ancestors().map(|group| root.join(group));
     let limited = groups.filter_map(|group| Some((read_limit_and_usage(&group, accounting)?, group)));
     let shared = limited.filter(|(_, group)| has_process(group, is_wanted)).map(|(memory, _)| memory);
     shared.min_by_key(|memory| memory.limit.saturating_sub(memory.used))
@@ -122,7 +121,8 @@ mod tests {
             fs::write(group.join("cgroup.procs"), pids).unwrap();
         }
 
-        let shared = |wanted: &str| tightest_shared_limit(root.path(), "0::/unit/serve\n", &|pid| pid == wanted);
+        let own = Cgroups::parse("0::/unit/serve\n");
+        let shared = |wanted: &str| tightest_shared_limit(root.path(), &own, &|pid| pid == wanted);
         assert_eq!(shared("2"), Some(SharedMemoryLimit { limit: 900, used: 105 }));
         assert_eq!(shared("1").map(|memory| memory.limit), Some(200));
         assert_eq!(shared("3"), None);

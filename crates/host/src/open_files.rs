@@ -2,7 +2,8 @@
 //! copy.
 
 use std::{
-    fs,
+    collections::BTreeSet,
+    fs, io,
     os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
 };
@@ -30,7 +31,7 @@ pub struct OpenFile {
     pub is_deleted: bool,
 }
 
-fn proc_dir(pid: i32) -> PathBuf {
+pub(crate) fn proc_dir(pid: i32) -> PathBuf {
     PathBuf::from(format!("/proc/{pid}"))
 }
 
@@ -45,6 +46,13 @@ pub fn find_open_file(pid: i32, ending: &str) -> Option<OpenFile> {
         }
         Some(OpenFile { id: FileId::from_path(&descriptor.path())?, is_deleted: path != shown })
     })
+}
+
+/// The inodes of the sockets that the process has open.
+pub(crate) fn socket_inodes(pid: i32) -> io::Result<BTreeSet<u32>> {
+    let files = fs::read_dir(proc_dir(pid).join("fd"))?.flatten();
+    let targets = files.filter_map(|file| fs::read_link(file.path()).ok());
+    Ok(targets.filter_map(|to| to.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()).collect())
 }
 
 /// The processes that have `file` open and one of the `commands` among their arguments. Blocks.

@@ -5,13 +5,22 @@ use std::{
     ffi::{OsStr, OsString},
     fs,
     io::{self, BufRead, BufReader},
-    net::Ipv4Addr,
+    net::IpAddr,
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use crate::Marked;
+use procfs_core::{
+    ExplicitSystemInfo, FromRead, FromReadSI,
+    net::{TcpNetEntries, TcpState},
+    process::Stat,
+};
+
+use crate::{
+    Marked,
+    open_files::{proc_dir, socket_inodes},
+};
 
 /// How long to wait for a new process to finish its exec.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,27 +35,26 @@ pub fn boot_id() -> io::Result<String> {
 
 /// The process's start time in clock ticks since boot, or `None` if it is not running.
 ///
-/// Together with the pid, it identifies a process within one boot.
+/// Together with the pid, it identifies a process within one boot. It is stored, and compared as text by later releases.
 pub fn start_time(pid: i32) -> Option<String> {
-    parse_start_time(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
+    start_ticks(&proc_dir(pid)).map(|ticks| ticks.to_string())
 }
 
 /// Whether the process is stopped, as by SIGSTOP.
 pub fn is_stopped(pid: i32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rfind(')').is_some_and(|end| stat[end + 1..].trim_start().starts_with('T'))
+    read_stat(&proc_dir(pid)).is_some_and(|stat| stat.state == 'T')
 }
 
-/// Extracts the start time from `pid (name) state … starttime …` (see proc(5)). The name may contain spaces and
-/// brackets.
-fn parse_start_time(stat: &str) -> Option<String> {
-    let mut fields = stat.get(stat.rfind(')')? + 1..)?.split_ascii_whitespace();
-    let state = fields.next()?;
+/// Reads the `stat` in the directory of a process or a thread.
+pub(crate) fn read_stat(process: &Path) -> Option<Stat> {
+    Stat::from_file(process.join("stat")).ok()
+}
+
+fn start_ticks(process: &Path) -> Option<u64> {
+    let stat = read_stat(process)?;
     // A zombie has already exited, and only waits to be reaped.
-    if matches!(state, "Z" | "X" | "x") {
-        return None;
-    }
-    fields.nth(18).map(str::to_owned)
+    let has_exited = matches!(stat.state, 'Z' | 'X' | 'x');
+    (!has_exited).then_some(stat.starttime)
 }
 
 /// Lists the readable processes whose environment has the variable `marker`, oldest first. Blocks.
@@ -60,8 +68,8 @@ pub fn marked(marker: &'static str) -> io::Result<Vec<Marked>> {
         let Some(dir) = marker_folder(&started.environment, marker) else { continue };
         let user = effective_uid(&entry.path());
         let words = started.words;
-        if let Some(start) = start_time(pid) {
-            found.push((start.parse::<u64>().unwrap_or(u64::MAX), Marked { marker, pid, dir, user, words }));
+        if let Some(start) = start_ticks(&entry.path()) {
+            found.push((start, Marked { marker, pid, dir, user, words }));
         }
     }
     found.sort_by_key(|(start, marked)| (*start, marked.pid));
@@ -120,12 +128,7 @@ fn effective_uid(process: &Path) -> Option<u32> {
 }
 
 fn env_end(process: &Path) -> Option<u64> {
-    parse_env_end(&fs::read_to_string(process.join("stat")).ok()?)
-}
-
-/// The end address of the environment: field 51 in proc(5), the 49th after the name.
-fn parse_env_end(stat: &str) -> Option<u64> {
-    stat.get(stat.rfind(')')? + 1..)?.split_ascii_whitespace().nth(48)?.parse().ok()
+    read_stat(process)?.env_end
 }
 
 fn marker_folder(environment: &[u8], marker: &str) -> Option<PathBuf> {
@@ -139,10 +142,8 @@ fn marker_folder(environment: &[u8], marker: &str) -> Option<PathBuf> {
 ///
 /// The socket table is not read atomically, so a single call can miss a listener.
 pub fn listens(pid: i32) -> io::Result<bool> {
-    let process = PathBuf::from(format!("/proc/{pid}"));
-    let files = fs::read_dir(process.join("fd"))?.flatten().filter_map(|file| fs::read_link(file.path()).ok());
-    let sockets: BTreeSet<String> =
-        files.filter_map(|file| Some(file.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())).collect();
+    let process = proc_dir(pid);
+    let sockets = socket_inodes(pid)?;
     let listed = |table| has_listening_socket(BufReader::new(fs::File::open(process.join(table))?), &sockets);
     // `tcp6` does not exist on a machine without IPv6.
     Ok(listed("net/tcp")? || listed("net/tcp6").unwrap_or(false))
@@ -152,11 +153,13 @@ pub fn listens(pid: i32) -> io::Result<bool> {
 ///
 /// Reading stops at the first match. The table lists listeners before all of the host's connections, and speed
 /// matters because the clients of a stopping member are waiting for this result.
-fn has_listening_socket(table: impl BufRead, sockets: &BTreeSet<String>) -> io::Result<bool> {
+fn has_listening_socket(table: impl BufRead, sockets: &BTreeSet<u32>) -> io::Result<bool> {
     for line in table.lines() {
         let line = line?;
         let mut fields = line.split_ascii_whitespace();
-        if fields.nth(3) == Some(TCP_LISTEN_STATE) && fields.nth(5).is_some_and(|inode| sockets.contains(inode)) {
+        let is_listener = fields.nth(3) == Some(TCP_LISTEN_STATE);
+        let inode = fields.nth(5).and_then(|inode| inode.parse::<u32>().ok());
+        if is_listener && inode.is_some_and(|inode| sockets.contains(&inode)) {
             return Ok(true);
         }
     }
@@ -169,17 +172,17 @@ pub fn listening_loopback_blocks() -> BTreeSet<u8> {
 }
 
 fn parse_loopback_blocks(table: &str) -> BTreeSet<u8> {
-    table
-        .lines()
-        .skip(1)
-        .filter_map(|line| {
-            let mut fields = line.split_ascii_whitespace().skip(1);
-            let (local, state) = (fields.next()?, fields.nth(1)?);
-            // The address is printed in the machine's byte order.
-            let address = Ipv4Addr::from(u32::from_str_radix(local.split(':').next()?, 16).ok()?.to_ne_bytes());
-            (state == TCP_LISTEN_STATE && address.is_loopback()).then(|| address.octets()[1])
-        })
-        .collect()
+    // The parser needs only the byte order.
+    let is_little_endian = cfg!(target_endian = "little");
+    let system = ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
+    let sockets = TcpNetEntries::from_read(table.as_bytes(), &system).map(|all| all.0).unwrap_or_default();
+
+    let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen);
+    let blocks = listeners.filter_map(|socket| match socket.local_address.ip() {
+        IpAddr::V4(address) if address.is_loopback() => Some(address.octets()[1]),
+        _ => None,
+    });
+    blocks.collect()
 }
 
 #[cfg(test)]
@@ -195,16 +198,20 @@ mod tests {
         let connection = "1: 0100007F:094B 0100007F:A000 01 0:0 00:0 0 0 0 42 1\n";
         let table = format!("{listener}{connection}");
         let mut unread = table.as_bytes();
-        assert!(has_listening_socket(&mut unread, &BTreeSet::from(["41".to_owned()])).unwrap());
+        assert!(has_listening_socket(&mut unread, &BTreeSet::from([41])).unwrap());
         assert_eq!(unread, connection.as_bytes());
-        assert!(!has_listening_socket(table.as_bytes(), &BTreeSet::from(["42".to_owned()])).unwrap());
+        assert!(!has_listening_socket(table.as_bytes(), &BTreeSet::from([42])).unwrap());
     }
 
     #[test]
     fn the_start_time_is_read_past_a_name_with_brackets() {
-        let stat = "7 (a) (b c)) S 1 7 7 0 -1 4194304 9 0 0 0 1 2 0 0 20 0 9 0 12345 1000 5 0";
-        assert_eq!(parse_start_time(stat).unwrap(), "12345");
-        assert_eq!(parse_start_time(&stat.replace(") S", ") Z")), None);
+        let process = tempfile::tempdir().unwrap();
+        for (state, expected) in [('S', Some(12_345_678_901)), ('Z', None)] {
+            let rest = " 0".repeat(30);
+            let stat = format!("7 (a) (b c)) {state} 1 7 7 0 -1 4194304 9 0 0 0 1 2 0 0 20 0 9 0 12345678901{rest}\n");
+            fs::write(process.path().join("stat"), stat).unwrap();
+            assert_eq!(start_ticks(process.path()), expected);
+        }
     }
 
     #[test]
@@ -248,9 +255,9 @@ mod tests {
     #[test]
     fn only_listeners_on_loopback_take_a_block() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue\n\
-            0: 0100117F:094B 00000000:0000 0A 00000000:00000000\n\
-            1: 0100127F:094B 0100127F:1000 01 00000000:00000000\n\
-            2: 0100130A:094B 00000000:0000 0A 00000000:00000000\n";
+            0: 0100117F:094B 00000000:0000 0A 0:0 0:0 0 0 0 1\n\
+            1: 0100127F:094B 0100127F:1000 01 0:0 0:0 0 0 0 1\n\
+            2: 0100130A:094B 00000000:0000 0A 0:0 0:0 0 0 0 1\n";
         assert_eq!(parse_loopback_blocks(table), BTreeSet::from([0x11]));
     }
 }

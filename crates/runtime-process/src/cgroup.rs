@@ -298,14 +298,9 @@ fn remove_group(group: &Path) -> io::Result<()> {
 
 /// Returns the parent for v1 groups. It is our own group, so that limits on the service also apply to its members.
 fn v1_parent_group(mounted: &Path, controller: &str) -> PathBuf {
-    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let own = own.lines().find_map(|line| {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let named = fields.next()?.split(',').any(|name| name == controller);
-        named.then(|| fields.next()).flatten()?.strip_prefix('/')
-    });
+    let own = cetcd_host::Cgroups::own().v1(controller).map(|own| mounted.join(own));
     // In a container, the path may be the host's and not mounted. Use the mount point then.
-    own.map(|own| mounted.join(own)).filter(|dir| dir.is_dir()).unwrap_or_else(|| mounted.to_owned())
+    own.filter(|dir| dir.is_dir()).unwrap_or_else(|| mounted.to_owned())
 }
 
 /// FNV-1a, used because the name derived from a path must be the same in every release.

@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use cetcd_host::Cgroups;
 use rustix::io::Errno;
 
 /// The leaf in which systemd starts the service with `DelegateSubgroup=serve`.
@@ -33,15 +34,13 @@ pub struct UnitCgroup {
 impl UnitCgroup {
     /// Returns the unit of this process, if members' groups belong below it.
     pub fn of_this_process(root: &Path) -> Option<Self> {
-        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
         // Root creates the groups at the top of the hierarchy, where a restart of the unit does not affect them.
         let may_move = std::env::var_os(RELEASE_VARIABLE).is_some() && !rustix::process::geteuid().is_root();
 
-        Self::parse(root, &groups, may_move).filter(|unit| unit.group.is_dir())
+        Self::containing(root, Cgroups::own().v2()?, may_move).filter(|unit| unit.group.is_dir())
     }
 
-    fn parse(root: &Path, groups: &str, may_move: bool) -> Option<Self> {
-        let own = groups.lines().find_map(|line| line.strip_prefix("0::/"))?;
+    fn containing(root: &Path, own: &str, may_move: bool) -> Option<Self> {
         let unit = match own.rsplit_once('/')? {
             (unit, SYSTEMD_LEAF) => return Some(Self { group: root.join(unit), has_subgroup: true }),
             (unit, OWN_LEAF) => unit,
@@ -100,14 +99,14 @@ mod tests {
     fn unit_needs_a_subgroup_or_a_release_script() {
         let unit = |has_subgroup| Some(UnitCgroup { group: "/cg/system.slice/cetcd.service".into(), has_subgroup });
         let parse = |leaf, may_move| {
-            UnitCgroup::parse(Path::new("/cg"), &format!("0::/system.slice/cetcd.service{leaf}\n"), may_move)
+            UnitCgroup::containing(Path::new("/cg"), &format!("system.slice/cetcd.service{leaf}"), may_move)
         };
 
         assert_eq!(parse("/serve", false), unit(true));
         assert_eq!(parse("", true), unit(false));
         assert_eq!(parse("/main", true), unit(false));
         assert_eq!(parse("", false), None);
-        assert_eq!(UnitCgroup::parse(Path::new("/cg"), "0::/\n", true), None);
+        assert_eq!(UnitCgroup::containing(Path::new("/cg"), "", true), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Identity {
     /// Its pid.
     pub pid: i32,
-    /// Its start time, in the system's own format.
+    /// Its start time, in clock ticks since boot.
     pub start_time: String,
     /// The ID of the boot in which it started.
     pub boot_id: String,
@@ -42,6 +42,21 @@ fn boot_id() -> io::Result<String> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    /// Release 0.7.0 stored the 22nd field of `/proc/PID/stat` as text.
+    #[test]
+    fn the_identity_that_an_earlier_release_stored_is_still_running() {
+        let read = |path: &str| std::fs::read_to_string(path).unwrap();
+        let stat = read("/proc/self/stat");
+        let start_time = stat.rsplit_once(") ").unwrap().1.split(' ').nth(19).unwrap();
+        let boot_id = read("/proc/sys/kernel/random/boot_id");
+        let stored =
+            serde_json::json!({ "pid": std::process::id(), "start_time": start_time, "boot_id": boot_id.trim() });
+
+        let identity: Identity = serde_json::from_value(stored).unwrap();
+        assert!(identity.is_running());
+        assert_eq!(Identity::from_pid(identity.pid), Some(identity));
+    }
 
     #[test]
     fn a_pid_that_was_given_to_another_process_is_not_taken_for_the_first() {

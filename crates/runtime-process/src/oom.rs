@@ -7,6 +7,7 @@ use std::{
 };
 
 use cetcd_core::observed::OomKill;
+use cetcd_host::Cgroups;
 use tokio::time::Instant;
 
 /// A process that still runs this long after a kill in its group was not the victim.
@@ -34,10 +35,11 @@ impl OomWatch {
 
     /// Watches the group of a process without limits, which it shares with others.
     pub fn of_process(root: &Path, pid: i32) -> Option<Self> {
-        let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-        let version_1 = groups.lines().find_map(|line| Some(root.join("memory").join(line.split_once(":memory:/")?.1)));
-        let group =
-            version_1.or_else(|| groups.lines().find_map(|line| Some(root.join(line.strip_prefix("0::/")?))))?;
+        let groups = Cgroups::of(pid);
+        let group = match groups.v1("memory") {
+            Some(group) => root.join("memory").join(group),
+            None => root.join(groups.v2()?),
+        };
 
         // A group without the memory controller is counted in its parent.
         let mut candidates = group.ancestors().take_while(|group| group.starts_with(root));

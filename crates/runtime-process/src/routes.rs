@@ -3,6 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 use ipnet::{IpNet, Ipv4Net};
+use procfs_core::{
+    FromRead,
+    net::{RouteEntries, RouteEntry},
+};
 
 /// Documentation addresses, which normally match only the default routes.
 const DEFAULT_ROUTE_PROBES: [IpAddr; 2] =
@@ -13,16 +17,12 @@ const MAX_ROUTES: usize = 1024;
 
 /// Returns this host's address for clients in the `allowed` networks, or `None` if it has no route to any of them.
 pub fn local_address_for(allowed: &[IpNet]) -> Option<IpAddr> {
-    let table = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
-    choose_address(allowed, &parse_destinations(&table), source_address_for)
+    choose_address(allowed, &destinations(read_routes()), source_address_for)
 }
 
 /// Returns the IPv4 networks that this host reaches without a gateway.
 pub fn connected_networks() -> Vec<IpNet> {
-    let table = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
-    let is_direct = |line: &&str| line.split_whitespace().nth(2) == Some("00000000");
-    let mut networks: Vec<IpNet> =
-        table.lines().filter(is_direct).flat_map(parse_destinations).take(MAX_ROUTES).collect();
+    let mut networks = destinations(read_routes().filter(|route| route.gateway.is_unspecified()));
     // These have no clients: a default route to a device, a link-local network, or the route to a gateway.
     networks.retain(
         |network| matches!(network, IpNet::V4(it) if (1..32).contains(&it.prefix_len()) && !it.addr().is_link_local()),
@@ -57,15 +57,13 @@ fn source_address_for(target: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// Parses the destination networks of `/proc/net/route`.
-fn parse_destinations(table: &str) -> Vec<IpNet> {
-    let address = |hex: &str| u32::from_str_radix(hex, 16).ok().map(|number| Ipv4Addr::from(number.to_ne_bytes()));
-    let network = |line: &str| {
-        let mut columns = line.split_whitespace();
-        let (destination, mask) = (address(columns.nth(1)?)?, address(columns.nth(5)?)?);
-        Ipv4Net::with_netmask(destination, mask).ok().map(IpNet::V4)
-    };
-    table.lines().filter_map(network).take(MAX_ROUTES).collect()
+fn read_routes() -> impl Iterator<Item = RouteEntry> {
+    RouteEntries::from_file("/proc/net/route").into_iter().flat_map(|table| table.0)
+}
+
+fn destinations(routes: impl IntoIterator<Item = RouteEntry>) -> Vec<IpNet> {
+    let networks = routes.into_iter().filter_map(|route| Ipv4Net::with_netmask(route.destination, route.mask).ok());
+    networks.map(IpNet::V4).take(MAX_ROUTES).collect()
 }
 
 #[cfg(test)]
@@ -122,6 +120,7 @@ mod tests {
     fn the_kernel_table_is_parsed() {
         let table = "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\tMTU\tWindow\tIRTT\n\
                      eth0\t0000070A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n";
-        assert_eq!(parse_destinations(table), ["10.7.0.0/24".parse::<IpNet>().unwrap()]);
+        let routes = RouteEntries::from_read(table.as_bytes()).unwrap().0;
+        assert_eq!(destinations(routes), ["10.7.0.0/24".parse::<IpNet>().unwrap()]);
     }
 }

@@ -1,9 +1,10 @@
 //! Checks whether the settings are ready for production.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use cetcd_backup::Location;
 use cetcd_core::{base::url::is_loopback, desired::production::Setup};
+use cetcd_host::Mount;
 
 use crate::settings::Settings;
 
@@ -39,24 +40,19 @@ fn is_remote(location: Location) -> bool {
     match location {
         Location::Bucket(bucket) => !bucket.endpoint.as_deref().is_some_and(is_loopback),
         Location::Folder(folder) => {
-            let mounts = fs::read("/proc/self/mounts").unwrap_or_default();
-            let is_mounted = |path: &Path| is_on_network_mount(path, &String::from_utf8_lossy(&mounts));
+            let mounts = cetcd_host::mounts();
+            let is_mounted = |path: &Path| is_on_network_mount(path, &mounts);
             // Links are resolved last, because that blocks while a file server is down.
             is_mounted(&folder) || folder.canonicalize().is_ok_and(|resolved| is_mounted(&resolved))
         }
     }
 }
 
-fn is_on_network_mount(folder: &Path, mounts: &str) -> bool {
-    let containing = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ');
-        let point = fields.nth(1)?.replace(r"\040", " ");
-        let kind = fields.next()?;
-        folder.starts_with(&point).then_some((point.len(), kind))
-    });
+fn is_on_network_mount(folder: &Path, mounts: &[Mount]) -> bool {
+    let containing = mounts.iter().filter(|mount| folder.starts_with(&mount.point));
     // Of two mounts at one place, this picks the later one, which hides the other.
-    let innermost = containing.max_by_key(|(length, _)| *length);
-    innermost.is_some_and(|(_, kind)| NETWORK_FILE_SYSTEMS.contains(&kind))
+    let innermost = containing.max_by_key(|mount| mount.point.as_os_str().len());
+    innermost.is_some_and(|mount| NETWORK_FILE_SYSTEMS.contains(&mount.kind.as_str()))
 }
 
 #[cfg(test)]
@@ -78,7 +74,8 @@ mod tests {
                       systemd-1 /mnt/my\\040nas autofs rw 0 0\n\
                       nas:/export /mnt/my\\040nas nfs4 rw 0 0\n\
                       /dev/sdb /mnt/my\\040nas/disk xfs rw 0 0\n";
+        let mounts = cetcd_host::parse_mounts(mounts);
         let folders = ["/mnt/my nas/backups", "/mnt/my nas2", "/mnt/my nas/disk/backups", "/backups"];
-        assert_eq!(folders.map(|folder| is_on_network_mount(Path::new(folder), mounts)), [true, false, false, false]);
+        assert_eq!(folders.map(|folder| is_on_network_mount(Path::new(folder), &mounts)), [true, false, false, false]);
     }
 }

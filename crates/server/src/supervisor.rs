@@ -2,6 +2,7 @@
 
 use std::{path::Path, process::Stdio, time::Duration};
 
+use cetcd_host::Cgroups;
 use tokio::process::Command;
 
 /// How long systemd may take to answer.
@@ -19,8 +20,7 @@ pub async fn warn_of_kill_mode() {
     if std::env::var_os("INVOCATION_ID").is_none() {
         return;
     }
-    let groups = tokio::fs::read_to_string("/proc/self/cgroup").await.unwrap_or_default();
-    let Some(unit) = unit_from_cgroups(&groups) else { return };
+    let Some(unit) = unit_from_cgroups(&Cgroups::own()) else { return };
     let mut command = Command::new("systemctl");
     if unit.is_of_user {
         command.arg("--user");
@@ -50,10 +50,8 @@ pub fn release_cgroups(data_dir: &Path) {
 }
 
 /// The unit that a process belongs to, according to its cgroups.
-fn unit_from_cgroups(groups: &str) -> Option<Unit> {
-    let path = groups
-        .lines()
-        .find_map(|line| line.strip_prefix("0::").or_else(|| line.split_once("name=systemd:")?.1.into()))?;
+fn unit_from_cgroups(groups: &Cgroups) -> Option<Unit> {
+    let path = groups.v1("name=systemd").or(groups.v2())?;
     let name = path.split('/').rfind(|part| part.ends_with(".service") && !part.starts_with("user@"))?;
     Some(Unit { name: name.to_owned(), is_of_user: path.contains("/user@") })
 }
@@ -64,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_unit_is_read_from_the_control_groups() {
-        let of = |groups: &str| unit_from_cgroups(groups).map(|unit| (unit.name, unit.is_of_user));
+        let of = |groups: &str| unit_from_cgroups(&Cgroups::parse(groups)).map(|unit| (unit.name, unit.is_of_user));
         assert_eq!(of("0::/system.slice/cetcd.service\n"), Some(("cetcd.service".to_owned(), false)));
         let own = "0::/user.slice/user-1000.slice/user@1000.service/app.slice/etcds.service\n";
         assert_eq!(of(own), Some(("etcds.service".to_owned(), true)));

@@ -1,12 +1,11 @@
 //! The machine's clock and source of randomness.
 
-use std::fs;
-
 use cetcd_core::{
     Clock, Entropy,
     base::clock::{Boot, SystemClock},
 };
 use jiff::{SignedDuration, Timestamp};
+use procfs_core::{FromRead, Uptime};
 use rand::RngCore;
 
 /// The machine's wall clock and boot time. The boot time is derived from the uptime, which setting the clock does not
@@ -20,9 +19,8 @@ impl Clock for MachineClock {
     }
 
     fn boot(&self) -> Option<Boot> {
-        let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned();
-        let uptime = fs::read_to_string("/proc/uptime").ok()?;
-        let seconds: f64 = uptime.split_ascii_whitespace().next()?.parse().ok()?;
+        let id = cetcd_host::boot_id().ok()?;
+        let seconds = Uptime::from_file("/proc/uptime").ok()?.uptime;
         let at = self.now().checked_sub(SignedDuration::try_from_secs_f64(seconds).ok()?).ok()?;
         Some(Boot { id, at })
     }

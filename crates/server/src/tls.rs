@@ -224,8 +224,7 @@ fn ensure_generated_certificate(dir: &Path, address: SocketAddr, now: Timestamp)
         }
         keep_until = validity.expiry_to_keep(now);
     }
-    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let names = ["localhost", host.trim()].map(str::to_owned);
+    let names = ["localhost".to_owned(), cetcd_host::host_name()];
     let names = names.into_iter().filter(|name| cetcd_pki::check_dns_name(name).is_ok());
     let leaf = authority.issue_server(&LeafRequest::new(now).dns(names).ips(ips).valid_at_least_until(keep_until))?;
     write_private(&key, leaf.key_pem.as_bytes())?;

@@ -116,7 +116,7 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
     let all = [
         ("host", check_host()),
         ("clock", check_clock(&dir)),
-        ("limits", check_open_file_limit(&settings)),
+        ("limits", Ok(check_open_file_limit(&settings))),
         ("member limits", runtime.block_on(member_limits::check(&settings, &dir))),
         ("disk space", check_disk_space(&settings, on_disk)),
         ("disk speed", check_disk_speed(on_disk)),
@@ -156,21 +156,11 @@ fn check_to_json((name, found): (&str, Result<CheckOutcome>)) -> Value {
     json!({ "Name": name, "State": state, "Finding": finding })
 }
 
-/// The words after `label` in a kernel file, such as one in /proc.
-fn read_kernel_fields(file: &str, label: &str) -> Result<Vec<String>> {
-    let all = fs::read_to_string(file).with_context(|| format!("cannot read {file}"))?;
-    let line =
-        all.lines().find_map(|line| line.strip_prefix(label)).with_context(|| format!("{file} has no {label}"))?;
-    Ok(line.split_whitespace().map(str::to_owned).collect())
-}
-
 fn check_host() -> Result<CheckOutcome> {
     let cores = std::thread::available_parallelism()?;
-    let mib = read_kernel_fields("/proc/meminfo", "MemAvailable:")?
-        .first()
-        .context("cannot read the available memory from /proc/meminfo")?
-        .parse::<u64>()?
-        / 1024;
+    let available =
+        cetcd_host::available_memory_bytes().context("cannot read the available memory from /proc/meminfo")?;
+    let mib = available >> 20;
     Ok(CheckOutcome::pass_or_warn(
         mib >= 512,
         format!("{cores} cores, {} of memory available", format_bytes(mib << 20)),
@@ -198,16 +188,14 @@ fn check_clock(dir: &Path) -> Result<CheckOutcome> {
     })
 }
 
-fn check_open_file_limit(settings: &Settings) -> Result<CheckOutcome> {
-    let hard = read_kernel_fields("/proc/self/limits", "Max open files")?
-        .get(1)
-        .cloned()
-        .context("cannot read the open file limit from /proc/self/limits")?;
+fn check_open_file_limit(settings: &Settings) -> CheckOutcome {
+    let hard = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
     // The endpoint has two descriptors for each client.
-    let is_enough = hard.parse::<usize>().ok().is_none_or(|most| most / 2 >= settings.limits.connections_per_instance);
+    let is_enough = hard.is_none_or(|most| most / 2 >= settings.limits.connections_per_instance as u64);
+    let hard = hard.map_or_else(|| "unlimited".to_owned(), |most| most.to_string());
     let advice =
         "that is too low for `limits.connections_per_instance`. Raise `ulimit -Hn`, or LimitNOFILE in the systemd unit";
-    Ok(CheckOutcome::pass_or_warn(is_enough, format!("the open file limit of this shell is {hard}"), advice))
+    CheckOutcome::pass_or_warn(is_enough, format!("the open file limit of this shell is {hard}"), advice)
 }
 
 fn check_disk_space(settings: &Settings, dir: &Path) -> Result<CheckOutcome> {

@@ -24,8 +24,9 @@ const CAMPAIGN_AND_RENEW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// This process as a candidate, named after its machine or pod.
 pub(super) fn candidate(store: &Arc<dyn Store>) -> Arc<Candidate> {
-    let (host, began) = (std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(), Instant::now());
-    Candidate::new(Arc::clone(store), format!("{} pid {}", host.trim(), std::process::id()), move || began.elapsed())
+    let name = format!("{} pid {}", cetcd_host::host_name(), std::process::id());
+    let began = Instant::now();
+    Candidate::new(Arc::clone(store), name, move || began.elapsed())
 }
 
 /// Whether a leader runs members as processes of its own data directory.

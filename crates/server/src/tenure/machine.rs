@@ -29,7 +29,7 @@ pub(super) fn describe_machine(settings: &Settings, dir: &Path) -> Option<Machin
         },
         directory: dir.canonicalize().ok()?.to_string_lossy().into_owned(),
         created: creation_time_nanos(dir).filter(|_| keeps_creation_times(dir)),
-        host: fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned(),
+        host: cetcd_host::host_name(),
     })
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use jiff::Timestamp;
+use procfs_core::{FromRead, Lock, LockKind, Locks};
 use tokio::sync::watch;
 
 use crate::{Error, Result};
@@ -104,10 +105,10 @@ fn describe_lock_holder(database: &Path) -> String {
     let files = ["", "-wal", "-shm"].iter().filter_map(|suffix| {
         let mut path = database.as_os_str().to_owned();
         path.push(suffix);
-        fs::metadata(path).ok().map(|found| found.ino().to_string())
+        fs::metadata(path).ok().map(|found| found.ino())
     });
-    let files: Vec<String> = files.collect();
-    let locks = fs::read_to_string("/proc/locks").unwrap_or_default();
+    let files: Vec<u64> = files.collect();
+    let locks = Locks::from_file("/proc/locks").map(|all| all.0).unwrap_or_default();
     find_lock_holder_pid(&locks, &files, std::process::id()).map_or_else(
         || "another process".to_owned(),
         |pid| {
@@ -117,16 +118,9 @@ fn describe_lock_holder(database: &Path) -> String {
     )
 }
 
-/// Parses `/proc/locks`. In the line `1: POSIX ADVISORY WRITE 4711 08:01:123456 120 120`, the inode ends the sixth
-/// word.
-fn find_lock_holder_pid(locks: &str, inodes: &[String], own: u32) -> Option<u32> {
-    locks.lines().find_map(|line| {
-        let words: Vec<&str> = line.split_ascii_whitespace().collect();
-        let [_, _, _, "WRITE", pid, file, ..] = words[..] else { return None };
-        let inode = file.rsplit(':').next()?;
-        let pid = pid.parse().ok().filter(|pid| *pid != own)?;
-        inodes.iter().any(|known| known == inode).then_some(pid)
-    })
+fn find_lock_holder_pid(locks: &[Lock], inodes: &[u64], own: u32) -> Option<u32> {
+    let writers = locks.iter().filter(|lock| matches!(lock.kind, LockKind::Write) && inodes.contains(&lock.inode));
+    writers.filter_map(|lock| u32::try_from(lock.pid?).ok()).find(|pid| *pid != own)
 }
 
 /// Records the result of a write.
@@ -145,9 +139,10 @@ mod tests {
     fn the_process_that_holds_the_lock_is_found() {
         let locks = "1: POSIX  ADVISORY  READ 7 08:01:55 128 128\n2: FLOCK  ADVISORY  WRITE 8 08:01:54 0 EOF\n\
                      3: POSIX  ADVISORY  WRITE 9 08:01:55 120 120\n4: POSIX  ADVISORY  WRITE 10 08:01:55 120 120\n";
-        let inodes = ["55".to_owned()];
-        assert_eq!(find_lock_holder_pid(locks, &inodes, 1), Some(9));
-        assert_eq!(find_lock_holder_pid(locks, &inodes, 9), Some(10));
-        assert_eq!(find_lock_holder_pid("", &inodes, 1), None);
+        let locks = Locks::from_read(locks.as_bytes()).unwrap().0;
+        let inodes = [55];
+        assert_eq!(find_lock_holder_pid(&locks, &inodes, 1), Some(9));
+        assert_eq!(find_lock_holder_pid(&locks, &inodes, 9), Some(10));
+        assert_eq!(find_lock_holder_pid(&[], &inodes, 1), None);
     }
 }

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use cetcd_host::Mount;
 use cetcd_server::settings::Settings;
 
 use super::volume::is_image_with_etcd;
@@ -35,8 +36,7 @@ pub fn find(settings: &Settings, named: Option<&str>) -> Option<OldData> {
     }
 
     // Outside the image, the mounts are those of a whole machine.
-    let table = is_image_with_etcd().then(|| fs::read_to_string("/proc/self/mounts").ok()).flatten();
-    let mounts = mount_points(&table.unwrap_or_default());
+    let mounts = if is_image_with_etcd() { mount_points(cetcd_host::mounts()) } else { Vec::new() };
     let is_own = |path: &PathBuf| data_dir.starts_with(path) || *path == settings.container.key_dir;
     let mut others = named.map(PathBuf::from).into_iter().chain(mounts.into_iter().filter(|path| !is_own(path)));
     let path = others.find_map(|dir| search(&dir, MAX_DEPTH))?;
@@ -68,9 +68,8 @@ fn is_named_like_data_dir(dir: &Path) -> bool {
     names.iter().any(|name| dir.ends_with(name)) || dir.extension().is_some_and(|extension| extension == "etcd")
 }
 
-fn mount_points(table: &str) -> Vec<PathBuf> {
-    let points = table.lines().filter_map(|line| line.split(' ').nth(1));
-    let points = points.map(|point| PathBuf::from(point.replace(r"\040", " ")));
+fn mount_points(mounts: Vec<Mount>) -> Vec<PathBuf> {
+    let points = mounts.into_iter().map(|mount| mount.point);
     points.filter(|point| point.parent().is_some() && !SYSTEM_DIRS.iter().any(|dir| point.starts_with(dir))).collect()
 }
 
@@ -93,6 +92,6 @@ mod tests {
     #[test]
     fn system_mounts_are_not_searched() {
         let table = "overlay / overlay rw 0 0\nproc /proc proc rw 0 0\n/dev/a /old\\040data ext4 rw 0 0\n";
-        assert_eq!(mount_points(table), [PathBuf::from("/old data")]);
+        assert_eq!(mount_points(cetcd_host::parse_mounts(table)), [PathBuf::from("/old data")]);
     }
 }
