@@ -8,7 +8,7 @@ use cetcd_api::{
     structures::Etcd,
 };
 use cetcd_client::Reply;
-pub use cetcd_text::url::{host, is_loopback};
+pub use cetcd_core::base::url::{host, is_loopback};
 
 use super::{
     client::{Client, Error},

@@ -3,12 +3,13 @@
 use std::{ffi::OsString, net::IpAddr};
 
 use anyhow::Result;
+use cetcd_core::base::url;
 use cetcd_server::{
     command::Output,
     inform,
     settings::{Flags, Settings, load},
 };
-use cetcd_text::{non_empty_env_var, url};
+use cetcd_text::non_empty_env_var;
 
 use super::{
     change::SettingChange,
@@ -92,7 +93,8 @@ fn try_startup_advice(problem: &str, flags: &[Variable]) -> Result<String> {
 
 /// Compose does not tell a container the name of its service, but etcd often advertises it.
 fn guess_name(all: &[Variable]) -> String {
-    let advertised = all.iter().filter(|one| one.name.contains("ADVERTISE")).map(|one| url::host(&one.value));
+    let advertised =
+        all.iter().filter(|one| one.name.contains("ADVERTISE")).flat_map(|one| one.value.split(',')).map(url::host);
     let mut names = advertised.filter(|host| *host != "localhost" && host.parse::<IpAddr>().is_err());
     names.find(|host| cetcd_pki::check_host_name(host).is_ok()).unwrap_or("etcd").to_owned()
 }

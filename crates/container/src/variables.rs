@@ -7,6 +7,7 @@ mod tests;
 use std::{collections::BTreeSet, path::Path};
 
 use cetcd_api::{Action, actions::ModifyEtcdSettings};
+use cetcd_core::base::url;
 use cetcd_core::{
     base::visible::one_line,
     desired::{
@@ -15,7 +16,6 @@ use cetcd_core::{
         tuning::Tuning,
     },
 };
-use cetcd_text::url;
 use jiff::SignedDuration;
 
 use super::change::SettingChange;

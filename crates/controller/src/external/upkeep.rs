@@ -62,7 +62,7 @@ impl ExternalReconciler {
         let Some(upkeep) = status.upkeep.as_deref_mut() else { return };
         match (&decision.step, &self.job) {
             (Step::Act(Action::FinishJob { .. }), Some(job)) => upkeep.finish_step(job.failure(), self.world.now()),
-            (Step::Act(action), _) if decision.is_upkeep() => upkeep.start_step(action),
+            (Step::Act(action), _) if decision.is_upkeep() => action.record_start_in(upkeep),
             _ => {}
         }
     }

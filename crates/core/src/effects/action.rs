@@ -7,6 +7,7 @@ use crate::{
     EtcdVersion, Status,
     desired::operation::{Operation, OperationKind},
     effects::migration::MigrationStep,
+    recorded::upkeep::{Upkeep, UpkeepState},
     recorded::{
         hibernation::Stage, internet::PublicRoute, old_connections::Cutoff, operation::OperationProgress,
         recovery::Survivor,
@@ -357,6 +358,18 @@ pub enum Action {
 }
 
 impl Action {
+    /// Records in `upkeep` that this action is about to run, if it is a step of an upkeep.
+    pub fn record_start_in(&self, upkeep: &mut Upkeep) {
+        match self {
+            Self::Defragment { ordinal } => {
+                upkeep.state = UpkeepState::Defragmenting;
+                upkeep.defragmented.push(*ordinal);
+            }
+            Self::MoveLeader { .. } => upkeep.state = UpkeepState::MovingLeader,
+            _ => {}
+        }
+    }
+
     /// Whether the action may run while the store refuses writes, because it changes no recorded fact.
     pub fn works_without_store_writes(&self) -> bool {
         matches!(

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Instance, Status, effects::action::Action, report::reason::Reason};
+use crate::{Instance, Status, report::reason::Reason};
 
 /// The attempt of one maintenance window to defragment an attached cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,18 +60,6 @@ impl Upkeep {
     /// The reason for which it was given up.
     pub fn stop_reason(&self) -> Option<&Reason> {
         if let UpkeepState::Stopped(reason) = &self.state { Some(reason) } else { None }
-    }
-
-    /// Records the intent to perform `action`. Actions that are no steps of an upkeep are ignored.
-    pub fn start_step(&mut self, action: &Action) {
-        match action {
-            Action::Defragment { ordinal } => {
-                self.state = UpkeepState::Defragmenting;
-                self.defragmented.push(*ordinal);
-            }
-            Action::MoveLeader { .. } => self.state = UpkeepState::MovingLeader,
-            _ => {}
-        }
     }
 
     /// Records the result of the running step, if there is one. A failed step is not retried.

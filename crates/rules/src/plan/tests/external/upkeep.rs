@@ -70,7 +70,7 @@ impl Attached {
         status.upkeep = next.map(Box::new);
 
         let Step::Act(action) = given.plan(instance, status, observed, now) else { return None };
-        status.upkeep.as_mut().expect("a step needs a record").start_step(&action);
+        action.record_start_in(status.upkeep.as_mut().expect("a step needs a record"));
         Some(action)
     }
 
