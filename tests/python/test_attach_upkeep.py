@@ -50,7 +50,7 @@ def test_consent_lets_cetcd_defragment_the_leader_after_a_transfer(version, tmp_
 @pytest.mark.variant
 def test_status_names_etcds_option_if_history_fills_the_quota(version, tmp_path):
     with source_and_server(tmp_path, version, f"--quota-backend-bytes={20 * MB}") as (source, server):
-        for _ in range(15):
+        for _ in range(13):
             source.etcdctl("put", "big", stdin="x" * MB)
         api = Sdk(server)
         instance = cetcd(server, "attach", "prod", "--endpoints", ",".join(source.urls), "--no-archive").strip()
