@@ -58,6 +58,14 @@ impl<T> Text<T> {
     }
 }
 
+impl Text {
+    /// Appends further sentences.
+    #[must_use]
+    pub fn followed_by(self, more: Self) -> Self {
+        Self::new(self.en + " " + &more.en, self.zh + &more.zh)
+    }
+}
+
 impl From<Text<&str>> for Text {
     fn from(text: Text<&str>) -> Self {
         text.map(str::to_owned)
@@ -67,8 +75,25 @@ impl From<Text<&str>> for Text {
 /// Formats a [`Text`] from an English and a Chinese format string.
 ///
 /// Both strings capture variables as in `format!`. Further arguments go to both, and are evaluated once for each.
+///
+/// Texts that are nested in it are listed first, as variables or as `name = value`. Each string gets their version in
+/// its own language, and must use all of them. Further arguments then need names.
+///
+/// ```
+/// use cetcd_text::{Text, text};
+///
+/// let (id, state) = (7, Text::new("paused", "已暂停"));
+/// let nested = text!([state, noun = Text::new("Task", "任务")], "{noun} {id} is {state}.", "{noun} {id} {state}。");
+/// assert_eq!([nested.en, nested.zh], ["Task 7 is paused.", "任务 7 已暂停。"]);
+/// ```
 #[macro_export]
 macro_rules! text {
+    ([$($nested:ident $(= $value:expr)?),+ $(,)?], $en:literal, $zh:literal $(, $($argument:tt)*)?) => {{
+        $($(let $nested = &$value;)?)+
+        let en = ::std::format!($en, $($nested = $nested.en),+ $(, $($argument)*)?);
+        let zh = ::std::format!($zh, $($nested = $nested.zh),+ $(, $($argument)*)?);
+        $crate::Text::new(en, zh)
+    }};
     ($en:literal, $zh:literal $(, $($argument:tt)*)?) => {
         $crate::Text::new(::std::format!($en $(, $($argument)*)?), ::std::format!($zh $(, $($argument)*)?))
     };
