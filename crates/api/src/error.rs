@@ -98,8 +98,8 @@ impl Error {
 
     /// Appends sentences to the text.
     #[must_use]
-    pub fn with_appended_text(self, Text { en, zh }: Text) -> Self {
-        Self { text: Text::new(format!("{} {en}", self.text.en), format!("{}{zh}", self.text.zh)), ..self }
+    pub fn with_appended_text(self, more: Text) -> Self {
+        Self { text: self.text.followed_by(more), ..self }
     }
 
     /// The steps that the text suggests.
@@ -165,11 +165,9 @@ impl Error {
 
     /// Appends the accepted form or limit. The published text stays first, because clients may match on it.
     #[must_use]
-    pub fn with_expected(self, Text { en, zh }: Text) -> Self {
-        Self::new(
-            self.code,
-            Text::new(format!("{} Expected {en}.", self.text.en), format!("{}应为：{zh}。", self.text.zh)),
-        )
+    pub fn with_expected(self, expected: Text) -> Self {
+        let text = text!([known = self.text, expected], "{known} Expected {expected}.", "{known}应为：{expected}。");
+        Self::new(self.code, text)
     }
 
     /// Appends the list of accepted values.
@@ -240,20 +238,11 @@ impl Error {
 
     /// The signature does not match for `host`, which the service does not know. A proxy may have changed it.
     pub fn wrong_signature_for_host(host: &str) -> Self {
-        let (known, host) = (Self::wrong_signature(), sanitize_input(host));
-        Self::new(
-            known.code,
-            Text::new(
-                format!(
-                    "{} The request arrived with the Host header `{host}`. If a proxy rewrote that header, add the host name that clients use to the server setting `service_domains`.",
-                    known.text.en
-                ),
-                format!(
-                    "{}请求到达时的 Host 为 `{host}`，如被代理改写，请将客户端使用的域名加入服务配置 `service_domains`。",
-                    known.text.zh
-                ),
-            ),
-        )
+        let host = sanitize_input(host);
+        Self::wrong_signature().with_appended_text(text!(
+            "The request arrived with the Host header `{host}`. If a proxy rewrote that header, add the host name that clients use to the server setting `service_domains`.",
+            "请求到达时的 Host 为 `{host}`，如被代理改写，请将客户端使用的域名加入服务配置 `service_domains`。"
+        ))
     }
 
     /// The credential scope names another service.

@@ -133,10 +133,11 @@ fn find_key_pair(credentials: &dyn Credentials, secret_id: &str, token: &str) ->
 
 /// The public code and text of a signature error.
 fn to_api_error(error: SignatureError) -> Error {
-    let nonconforming = |Text { en, zh }: Text| {
+    let nonconforming = |problem: Text| {
         Error::invalid_authorization(text!(
-            "The request `Authorization` header does not conform to tencentcloud standards: {en}",
-            "请求头部的 `Authorization` 不符合标准：{zh}"
+            [problem],
+            "The request `Authorization` header does not conform to tencentcloud standards: {problem}",
+            "请求头部的 `Authorization` 不符合标准：{problem}"
         ))
     };
     match error {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cetcd_text::Text;
+use cetcd_text::{Text, text};
 
 /// How many characters of the document an error repeats.
 const MAX_EXCERPT_CHARS: usize = 128;
@@ -115,121 +115,85 @@ impl Error {
         Self::NeverMatches { place: place.to_owned(), value: value.to_owned(), advice: advice.into() }
     }
 
-    /// The text in English.
-    pub fn english(&self) -> String {
-        match self {
-            Self::TooLong { most } => {
-                format!("The policy document exceeds the limit of {} KiB. Split it into several policies.", most / 1024)
-            }
-            Self::NotJson { reason } => format!(
-                "The policy document is not a JSON object ({reason}). Expected the form {{\"version\":\"2.0\",\"statement\":[…]}}."
-            ),
-            Self::WrongKind { place, wanted: Text { en: wanted, .. } } => {
-                format!("`{place}` in the policy document must be {wanted}.")
-            }
-            Self::Missing { place, wanted: Text { en: wanted, .. } } => {
-                format!("`{place}` is missing from the policy document. Expected {wanted}.")
-            }
-            Self::Unknown { place, name, known } => {
-                format!(
-                    "`{}` is not supported in `{place}` of the policy document. Use one of: {known}.",
-                    excerpt(name)
-                )
-            }
-            Self::Twice { place } => {
-                format!("`{}` appears twice in the policy document. Remove one of them.", excerpt(place))
-            }
-            Self::NoSuchAction { place, action } => format!(
-                "`{}` in `{place}` of the policy document matches no action. Use a form such as `cetcd:DescribeEtcdInstances`, `cetcd:Describe*` or `*`. List the actions with `cetcd api actions`.",
-                excerpt(action)
-            ),
-            Self::Resource { place, resource } => format!(
-                "`{}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234` or `qcs::cam::uin/100000000001:roleName/deployer`. The region and account may be empty, and `*` is a wildcard.",
-                excerpt(resource)
-            ),
-            Self::NotAnId { place, resource } => format!(
-                "`{}` in `{place}` of the policy document can never match. A resource names an instance by its ID, not by its name, as in `qcs::cetcd:::instance/etcd-abcd1234` or `qcs::cetcd:::prometheus/prom-abcd1234`. Look up the ID with `cetcd list`.",
-                excerpt(resource)
-            ),
-            Self::Misspelt { place, value } => format!(
-                "`{}` in `{place}` of the policy document can never match. Check its letter case, and remove spaces and invisible characters.",
-                excerpt(value)
-            ),
-            Self::NeverMatches { place, value, advice: Text { en: advice, .. } } => {
-                format!("`{}` in `{place}` of the policy document can never match. {advice}", excerpt(value))
-            }
-            Self::EmptyOperator { place } => format!(
-                "`{}` in the policy document is empty, so it restricts nothing. Write a condition such as {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}}, or remove the operator.",
-                excerpt(place)
-            ),
-            Self::Contradiction { place, key } => format!(
-                "`{place}` in the policy document can never match, because no value of `{key}` satisfies the whole statement. All conditions of a statement must be true at once. Use separate statements for alternatives."
-            ),
-            Self::OtherAccount { account, resource } => format!(
-                "`{}` belongs to another account, so the policy would have no effect on it. Use `uin/{account}`, or leave the account empty.",
-                excerpt(resource)
-            ),
-        }
-    }
-
     /// The text in both languages.
     pub fn text(&self) -> Text {
-        Text::new(self.english(), self.chinese())
-    }
-
-    /// The text in Chinese.
-    pub fn chinese(&self) -> String {
         match self {
-            Self::TooLong { most } => format!("策略文档超过 {} KiB 的上限，请拆分为多个策略。", most / 1024),
-            Self::NotJson { reason } => {
-                format!("策略文档不是 JSON 对象（{reason}），正确形式如 {{\"version\":\"2.0\",\"statement\":[…]}}。")
-            }
-            Self::WrongKind { place, wanted: Text { zh: wanted, .. } } => {
-                format!("策略文档中的 `{place}` 不正确，应为：{wanted}。")
-            }
-            Self::Missing { place, wanted: Text { zh: wanted, .. } } => {
-                format!("策略文档缺少 `{place}`，应为：{wanted}。")
-            }
-            Self::Unknown { place, name, known } => {
-                format!("策略文档的 `{place}` 中不支持 `{}`，可用：{known}。", excerpt(name))
-            }
-            Self::Twice { place } => format!("策略文档中 `{}` 重复出现，请删除其中一个。", excerpt(place)),
-            Self::NoSuchAction { place, action } => format!(
-                "策略文档 `{place}` 中的 `{}` 不匹配任何接口。请写作 `cetcd:DescribeEtcdInstances`、`cetcd:Describe*` 或 `*`，可通过 `cetcd api actions` 查看全部接口。",
-                excerpt(action)
+            Self::TooLong { most } => text!(
+                "The policy document exceeds the limit of {kib} KiB. Split it into several policies.",
+                "策略文档超过 {kib} KiB 的上限，请拆分为多个策略。",
+                kib = most / 1024
             ),
-            Self::Resource { place, resource } => format!(
-                "策略文档 `{place}` 中的 `{}` 不是有效资源。请写作 `*`，或形如 `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`、`qcs::cam::uin/100000000001:roleName/deployer` 的六段式描述，其中地域和账号可留空，`*` 为通配符。",
-                excerpt(resource)
+            Self::NotJson { reason } => text!(
+                "The policy document is not a JSON object ({reason}). Expected the form {{\"version\":\"2.0\",\"statement\":[…]}}.",
+                "策略文档不是 JSON 对象（{reason}），正确形式如 {{\"version\":\"2.0\",\"statement\":[…]}}。"
             ),
-            Self::NotAnId { place, resource } => format!(
-                "策略文档 `{place}` 中的 `{}` 无法匹配任何资源。资源须用实例 ID 而非名称指定，如 `qcs::cetcd:::instance/etcd-abcd1234` 或 `qcs::cetcd:::prometheus/prom-abcd1234`。可通过 `cetcd list` 查看实例 ID。",
-                excerpt(resource)
+            Self::WrongKind { place, wanted } => text!(
+                [wanted],
+                "`{place}` in the policy document must be {wanted}.",
+                "策略文档中的 `{place}` 不正确，应为：{wanted}。"
             ),
-            Self::Misspelt { place, value } => format!(
-                "策略文档 `{place}` 中的 `{}` 永远不会匹配。请检查大小写，并删除空格和不可见字符。",
-                excerpt(value)
+            Self::Missing { place, wanted } => text!(
+                [wanted],
+                "`{place}` is missing from the policy document. Expected {wanted}.",
+                "策略文档缺少 `{place}`，应为：{wanted}。"
             ),
-            Self::NeverMatches { place, value, advice: Text { zh: advice, .. } } => {
-                format!("策略文档 `{place}` 中的 `{}` 永远不会匹配。{advice}", excerpt(value))
-            }
-            Self::EmptyOperator { place } => format!(
-                "策略文档中的 `{}` 为空，起不到任何限制作用。请写成 {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}} 这样的条件，或删除该运算符。",
-                excerpt(place)
+            Self::Unknown { place, name, known } => text!(
+                "`{name}` is not supported in `{place}` of the policy document. Use one of: {known}.",
+                "策略文档的 `{place}` 中不支持 `{name}`，可用：{known}。",
+                name = excerpt(name)
             ),
-            Self::Contradiction { place, key } => format!(
+            Self::Twice { place } => text!(
+                "`{place}` appears twice in the policy document. Remove one of them.",
+                "策略文档中 `{place}` 重复出现，请删除其中一个。",
+                place = excerpt(place)
+            ),
+            Self::NoSuchAction { place, action } => text!(
+                "`{action}` in `{place}` of the policy document matches no action. Use a form such as `cetcd:DescribeEtcdInstances`, `cetcd:Describe*` or `*`. List the actions with `cetcd api actions`.",
+                "策略文档 `{place}` 中的 `{action}` 不匹配任何接口。请写作 `cetcd:DescribeEtcdInstances`、`cetcd:Describe*` 或 `*`，可通过 `cetcd api actions` 查看全部接口。",
+                action = excerpt(action)
+            ),
+            Self::Resource { place, resource } => text!(
+                "`{resource}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234` or `qcs::cam::uin/100000000001:roleName/deployer`. The region and account may be empty, and `*` is a wildcard.",
+                "策略文档 `{place}` 中的 `{resource}` 不是有效资源。请写作 `*`，或形如 `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`、`qcs::cam::uin/100000000001:roleName/deployer` 的六段式描述，其中地域和账号可留空，`*` 为通配符。",
+                resource = excerpt(resource)
+            ),
+            Self::NotAnId { place, resource } => text!(
+                "`{resource}` in `{place}` of the policy document can never match. A resource names an instance by its ID, not by its name, as in `qcs::cetcd:::instance/etcd-abcd1234` or `qcs::cetcd:::prometheus/prom-abcd1234`. Look up the ID with `cetcd list`.",
+                "策略文档 `{place}` 中的 `{resource}` 无法匹配任何资源。资源须用实例 ID 而非名称指定，如 `qcs::cetcd:::instance/etcd-abcd1234` 或 `qcs::cetcd:::prometheus/prom-abcd1234`。可通过 `cetcd list` 查看实例 ID。",
+                resource = excerpt(resource)
+            ),
+            Self::Misspelt { place, value } => text!(
+                "`{value}` in `{place}` of the policy document can never match. Check its letter case, and remove spaces and invisible characters.",
+                "策略文档 `{place}` 中的 `{value}` 永远不会匹配。请检查大小写，并删除空格和不可见字符。",
+                value = excerpt(value)
+            ),
+            Self::NeverMatches { place, value, advice } => text!(
+                [advice],
+                "`{value}` in `{place}` of the policy document can never match. {advice}",
+                "策略文档 `{place}` 中的 `{value}` 永远不会匹配。{advice}",
+                value = excerpt(value)
+            ),
+            Self::EmptyOperator { place } => text!(
+                "`{place}` in the policy document is empty, so it restricts nothing. Write a condition such as {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}}, or remove the operator.",
+                "策略文档中的 `{place}` 为空，起不到任何限制作用。请写成 {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}} 这样的条件，或删除该运算符。",
+                place = excerpt(place)
+            ),
+            Self::Contradiction { place, key } => text!(
+                "`{place}` in the policy document can never match, because no value of `{key}` satisfies the whole statement. All conditions of a statement must be true at once. Use separate statements for alternatives.",
                 "策略文档中的 `{place}` 永远不会匹配，因为 `{key}` 的任何取值都无法满足整条语句。同一条语句的所有条件必须同时成立；如需表示“或”，请分成多条语句。"
             ),
-            Self::OtherAccount { account, resource } => {
-                format!("`{}` 属于其他账号，策略对其无效。请写作 `uin/{account}`，或将账号留空。", excerpt(resource))
-            }
+            Self::OtherAccount { account, resource } => text!(
+                "`{resource}` belongs to another account, so the policy would have no effect on it. Use `uin/{account}`, or leave the account empty.",
+                "`{resource}` 属于其他账号，策略对其无效。请写作 `uin/{account}`，或将账号留空。",
+                resource = excerpt(resource)
+            ),
         }
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.english())
+        formatter.write_str(&self.text().en)
     }
 }
 

@@ -321,7 +321,7 @@ mod tests {
 
     fn refused(document: &str) -> Error {
         let error = Policy::parse(document).and_then(|policy| policy.check(&inventory())).unwrap_err();
-        assert_ne!(error.english(), error.chinese());
+        assert_ne!(error.text().en, error.text().zh);
         error
     }
 

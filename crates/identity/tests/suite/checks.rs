@@ -36,8 +36,8 @@ fn check_condition(resource: &str, condition: &str) -> Result<(), Error> {
 #[track_caller]
 fn assert_refused(result: Result<(), Error>, cause: &str) {
     let error = result.expect_err(cause);
-    assert!(error.english().contains(cause), "{error}");
-    assert_ne!(error.english(), error.chinese());
+    assert!(error.text().en.contains(cause), "{error}");
+    assert_ne!(error.text().en, error.text().zh);
 }
 
 #[test]

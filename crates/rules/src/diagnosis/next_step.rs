@@ -8,7 +8,7 @@ use cetcd_core::{
         suggestion::{Loss, RestoreStep, Suggestion},
     },
 };
-use cetcd_text::{Text, text};
+use cetcd_text::Text;
 
 /// What the owner should do next. The API accepts the request in the state that the step was computed for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -276,10 +276,8 @@ impl NextStep {
                 "没有成员能够提供实例的数据，而备份中可能存在目前无法恢复的更新数据。若要放弃那些更新的数据并恢复，请执行 COMMAND。去掉 `--accept-loss` 时，该命令不做任何更改，只列出原因，请尽量先排除。",
             ),
             Self::CheckAccess(restore) => {
-                let Text { en, zh } =
-                    ConditionKind::ClusterAccessible.advice().map(|text| insert_instance_id(text, id));
-                let Text { en: restore_en, zh: restore_zh } = restore.advice(id);
-                return text!("{en} {restore_en}", "{zh}{restore_zh}");
+                let advice = ConditionKind::ClusterAccessible.advice().map(|text| insert_instance_id(text, id));
+                return advice.followed_by(restore.advice(id));
             }
             Self::CopyLostWrites(_) => Text::new(
                 "To get the lost data back in a new instance, run COMMAND.{caution} To accept the cluster as it is now, run `cetcd attach ID --update --accept-new-cluster` with its credentials. Retention deletes no backup until then.",

@@ -123,11 +123,11 @@ impl Service {
             .retain(|instance| namespace.is_none_or(|namespace| self.belongs_to_namespace(namespace, &instance.id)));
         let name = |one: &Arc<Instance>| Some(format!("{} ({})", one.id, one.spec.meta.owner.as_ref()?.name));
         let names = retained.iter().take(MAX_LISTED_INSTANCES).filter_map(name).collect::<Vec<_>>().join(", ");
-        let Text { en: including_en, zh: including_zh } =
-            if names.is_empty() { Text::new("", "") } else { Text::new(", including ", "，包括 ") };
+        let including = if names.is_empty() { Text::new("", "") } else { Text::new(", including ", "，包括 ") };
         text!(
-            " Instances that are retained after the deletion of their EtcdInstance: {count}{including_en}{names}. To delete one, run `cetcd delete ID`, or apply its resource with `deletionPolicy: Delete` and delete it again.",
-            "其中 {count} 个是 EtcdInstance 删除后保留的实例{including_zh}{names}。如需删除，请执行 `cetcd delete ID`，或带上 `deletionPolicy: Delete` 重新创建其资源后再删除。"
+            [including],
+            " Instances that are retained after the deletion of their EtcdInstance: {count}{including}{names}. To delete one, run `cetcd delete ID`, or apply its resource with `deletionPolicy: Delete` and delete it again.",
+            "其中 {count} 个是 EtcdInstance 删除后保留的实例{including}{names}。如需删除，请执行 `cetcd delete ID`，或带上 `deletionPolicy: Delete` 重新创建其资源后再删除。"
         )
     }
 

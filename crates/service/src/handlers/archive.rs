@@ -78,7 +78,7 @@ pub trait Archives: Send + Sync + 'static {
 pub(crate) fn archive_error(error: cetcd_archive::Error) -> Error {
     let reason = error.to_string();
     let is_passing = matches!(error, cetcd_archive::Error::Storage(_) | cetcd_archive::Error::Unavailable(_));
-    let Text { en: advice, zh: advice_zh } = match error {
+    let advice = match error {
         cetcd_archive::Error::Damaged { .. } | cetcd_archive::Error::Conflict { .. } => Text::new(
             " Run `cetcd archive verify ID`, so that only intact moments are offered, and try again.",
             "请执行 `cetcd archive verify ID`，使服务只提供完好的时间点，然后重试。",
@@ -87,7 +87,7 @@ pub(crate) fn archive_error(error: cetcd_archive::Error) -> Error {
     };
     Error::new(
         if is_passing { Code::ResourceUnavailable } else { Code::OperationDenied },
-        text!("The WAL archive cannot be read: {reason}.{advice}", "无法读取 WAL 归档：{reason}。{advice_zh}"),
+        text!([advice], "The WAL archive cannot be read: {reason}.{advice}", "无法读取 WAL 归档：{reason}。{advice}"),
     )
 }
 

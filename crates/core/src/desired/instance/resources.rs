@@ -127,7 +127,7 @@ impl Resources {
     pub fn new(requests: Quantities, limits: Quantities) -> Result<Option<Self>, InvalidResources> {
         let requests = requests.or(limits);
         let exceeds = |request: Option<u64>, limit: Option<u64>| limit.is_some() && request > limit;
-        let (Text { en, zh }, request, limit) = if exceeds(requests.millicores, limits.millicores) {
+        let (resource, request, limit) = if exceeds(requests.millicores, limits.millicores) {
             (Text::new("CPU", "CPU "), requests.cpu(), limits.cpu())
         } else if exceeds(requests.memory_bytes, limits.memory_bytes) {
             (Text::new("memory", "内存"), requests.memory(), limits.memory())
@@ -136,8 +136,9 @@ impl Resources {
         };
         let (request, limit) = (request.unwrap_or_default(), limit.unwrap_or_default());
         Err(InvalidResources(text!(
-            "The {en} request {request} must not exceed its limit {limit}.",
-            "{zh}请求值 {request} 不得超过其上限 {limit}。"
+            [resource],
+            "The {resource} request {request} must not exceed its limit {limit}.",
+            "{resource}请求值 {request} 不得超过其上限 {limit}。"
         )))
     }
 

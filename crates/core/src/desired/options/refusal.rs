@@ -76,10 +76,11 @@ impl Refusal {
                 "选项 `{name}` 重复，每个选项只能出现一次。"
             ),
             Self::Value(Definition { name, kind, .. }, value) => {
-                let Text { en, zh } = kind.describe_accepted_values();
+                let accepted = kind.describe_accepted_values();
                 text!(
-                    "The option `{name}` must be {en} (got `{value}`).",
-                    "选项 `{name}` 的值应为{zh}（实际为 `{value}`）。"
+                    [accepted],
+                    "The option `{name}` must be {accepted} (got `{value}`).",
+                    "选项 `{name}` 的值应为{accepted}（实际为 `{value}`）。"
                 )
             }
             Self::Version { name, version, needs } => text!(

@@ -15,9 +15,9 @@ pub(super) fn require(is_valid: bool, field: &str, got: &str, rule: impl Into<Te
     if is_valid {
         return Ok(());
     }
-    let Text { en, zh } = rule.into();
+    let rule: Text = rule.into();
     let got: String = got.chars().take(100).collect();
-    Err(InvalidPodSettings(text!("`{field}`: {en} (got {got:?})", "`{field}`：{zh}（实际为 {got:?}）")))
+    Err(InvalidPodSettings(text!([rule], "`{field}`: {rule} (got {got:?})", "`{field}`：{rule}（实际为 {got:?}）")))
 }
 
 pub(super) fn size(bytes: usize) -> CheckResult {

@@ -107,10 +107,11 @@ impl RestoreStep {
 
     /// Whole sentences that suggest this restore of the newest data, in English and in Chinese.
     pub fn advice(&self, instance: &dyn Display) -> Text {
-        let (command, Text { en, zh }) = (self.command(instance), self.loss_warning());
+        let (command, warning) = (self.command(instance), self.loss_warning());
         text!(
-            "To restore the newest data in the backups, run `{command}`.{en}",
-            "如需恢复备份中最新的数据，请执行 `{command}`。{zh}"
+            [warning],
+            "To restore the newest data in the backups, run `{command}`.{warning}",
+            "如需恢复备份中最新的数据，请执行 `{command}`。{warning}"
         )
     }
 

@@ -58,8 +58,11 @@ impl Omission {
                 )
             }
             OmissionCause::Conflict(other) => {
-                let Text { en, zh } = other.text();
-                text!("Another history has writes of its own, up to {en}.", "另一段历史有自己的写入，直至{zh}。")
+                text!(
+                    [other = other.text()],
+                    "Another history has writes of its own, up to {other}.",
+                    "另一段历史有自己的写入，直至{other}。"
+                )
             }
             OmissionCause::Ignored(revision) => text!(
                 "The host that this service was copied from has archived later writes, up to revision {revision}. If the service was moved and that host is gone, run `cetcd store claim --all` on this host, and then restore. If this is a copy, restore with `--accept-loss` to leave those writes out.",
@@ -109,8 +112,7 @@ impl Restorable {
     pub fn summary(&self) -> Text {
         match &self.newest {
             Some(newest) => {
-                let Text { en, zh } = newest.text();
-                text!("Newest restorable data: {en}.", "可恢复的最新数据：{zh}。")
+                text!([newest = newest.text()], "Newest restorable data: {newest}.", "可恢复的最新数据：{newest}。")
             }
             None if self.state == State::Serving && self.omissions.is_empty() => {
                 text!("No usable backup yet.", "尚无可用的备份。")

@@ -121,7 +121,7 @@ fn unknown_person_error(all: &[Person], name: &str) -> Error {
     let part = name.split('@').next().unwrap_or(name).to_lowercase();
     let names = all.iter().filter_map(|person| person.names.first());
     let similar = quoted_name_list(names.filter(|known| known.to_lowercase().contains(&part)).cloned());
-    let Text { en, zh } = if similar.is_empty() {
+    let hint = if similar.is_empty() {
         Text::default()
     } else {
         text!(" Similar names: {similar}.", "相近的名称：{similar}。")
@@ -129,8 +129,9 @@ fn unknown_person_error(all: &[Person], name: &str) -> Error {
 
     refusal!(
         ResourceNotFound,
-        "This account has no record of `{name}` signing in through an identity provider.{en} Use the name or `oidc/PROVIDER/SUBJECT` from the audit log. For a sub-user, disable its key pairs or delete it.",
-        "本账号没有 `{name}` 通过身份提供商登录的记录。{zh}请使用审计日志中的名称或 `oidc/PROVIDER/SUBJECT`。如果是子用户，请禁用其密钥对或将其删除。"
+        [hint],
+        "This account has no record of `{name}` signing in through an identity provider.{hint} Use the name or `oidc/PROVIDER/SUBJECT` from the audit log. For a sub-user, disable its key pairs or delete it.",
+        "本账号没有 `{name}` 通过身份提供商登录的记录。{hint}请使用审计日志中的名称或 `oidc/PROVIDER/SUBJECT`。如果是子用户，请禁用其密钥对或将其删除。"
     )
 }
 

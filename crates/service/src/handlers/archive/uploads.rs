@@ -20,7 +20,7 @@ impl Service {
 }
 
 fn upload_refused_error(UploadRefusal { response, cause }: UploadRefusal) -> Error {
-    let Text { en, zh } = match cause {
+    let advice = match cause {
         RefusalCause::Settings(settings) => Text::new(
             format!(
                 "The upload succeeds with `{}`. Change the server's settings accordingly.",
@@ -48,7 +48,8 @@ fn upload_refused_error(UploadRefusal { response, cause }: UploadRefusal) -> Err
     };
     refusal!(
         OperationDenied,
-        "The backup storage refused a trial upload of the WAL archive ({response}). {en}",
-        "备份存储拒绝了 WAL 归档的试传（{response}）。{zh}"
+        [advice],
+        "The backup storage refused a trial upload of the WAL archive ({response}). {advice}",
+        "备份存储拒绝了 WAL 归档的试传（{response}）。{advice}"
     )
 }

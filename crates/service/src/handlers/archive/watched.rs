@@ -38,9 +38,9 @@ pub(crate) fn copy_warning(moment: Option<&Moment>) -> Option<Text> {
 }
 
 /// Appends text to the English and Chinese messages of an error.
-pub(crate) fn append_to_error(error: &Error, Text { en: english, zh: chinese }: &Text, separator: &str) -> Error {
-    let Text { en, zh } = error.text();
-    Error::new(error.code(), text!("{en}{separator}{english}", "{zh}{separator}{chinese}"))
+pub(crate) fn append_to_error(error: &Error, more: &Text, separator: &str) -> Error {
+    let text = text!([message = error.text(), more], "{message}{separator}{more}", "{message}{separator}{more}");
+    Error::new(error.code(), text)
 }
 
 /// Adds the warning to the result of a dry run, which has no response.

@@ -125,10 +125,11 @@ impl OriginalSettings {
     }
 }
 
-fn not_carried_over_warning(Text { en, zh }: Text, command: &str) -> Text {
+fn not_carried_over_warning(subject: Text, command: &str) -> Text {
     text!(
-        "Not carried over: {en}. After the restore, run `cetcd {command}`.",
-        "未沿用：{zh}。请在恢复完成后执行 `cetcd {command}`。"
+        [subject],
+        "Not carried over: {subject}. After the restore, run `cetcd {command}`.",
+        "未沿用：{subject}。请在恢复完成后执行 `cetcd {command}`。"
     )
 }
 

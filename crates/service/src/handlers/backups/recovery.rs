@@ -293,10 +293,11 @@ fn cannot_restore_latest_error(id: &InstanceId, found: &Restorable, candidates: 
             ),
         })];
         lines.extend(found.omissions.iter().map(|omission| language.select(omission.text())));
-        if let Some(Text { en, zh }) = found.latest().map(RestorePoint::text) {
+        if let Some(latest) = found.latest().map(RestorePoint::text) {
             lines.push(language.select(text!(
-                "To give up that data and restore {en}, set `AcceptLoss`. Or choose the data yourself:",
-                "若要放弃那些数据并恢复{zh}，请设置 `AcceptLoss`。也可以自行选择数据："
+                [latest],
+                "To give up that data and restore {latest}, set `AcceptLoss`. Or choose the data yourself:",
+                "若要放弃那些数据并恢复{latest}，请设置 `AcceptLoss`。也可以自行选择数据："
             )));
         }
         if !candidates.is_empty() {

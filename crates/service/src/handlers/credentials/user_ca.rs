@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use cetcd_api::{
-    Effect, Error, Text, refusal,
+    Effect, Error, refusal,
     structures::{EtcdCa, EtcdCaInput},
 };
 use cetcd_core::{Instance, effects::member::KeyPair, security::certificates::Validity};
@@ -90,11 +90,11 @@ impl RequestedCa {
         let renewal =
             RenewalImpact::between(old, new, now).map_err(|refusal| invalid_ca_error(self.parameter, &refusal))?;
         if let Some(lockout) = renewal.lockout.filter(|_| overlap_seconds > 0 && present.validity.is_valid_at(now)) {
-            let Text { en, zh } = lockout.text();
             return Err(refusal!(
                 OperationDenied,
-                "{en} You can also supply a CA with a new key, which gets an overlap period. If no client is affected, set `OverlapSeconds` to 0 (--overlap 0).",
-                "{zh}也可以提供使用新密钥的 CA，这样会有重叠期。如果没有客户端受影响，请将 `OverlapSeconds` 设为 0（--overlap 0）。"
+                [cause = lockout.text()],
+                "{cause} You can also supply a CA with a new key, which gets an overlap period. If no client is affected, set `OverlapSeconds` to 0 (--overlap 0).",
+                "{cause}也可以提供使用新密钥的 CA，这样会有重叠期。如果没有客户端受影响，请将 `OverlapSeconds` 设为 0（--overlap 0）。"
             ));
         }
         supplied.ca.served_chain = renewal.served_chain;
@@ -179,6 +179,10 @@ pub(crate) fn parse_client_key_pair(parameter: &str, cert: String, key: &str) ->
 }
 
 fn invalid_ca_error(parameter: &str, refusal: &CaRefusal) -> Error {
-    let Text { en, zh } = refusal.text();
-    refusal!(InvalidParameterValue, "`{parameter}` cannot be used. {en}", "无法使用 `{parameter}`。{zh}")
+    refusal!(
+        InvalidParameterValue,
+        [cause = refusal.text()],
+        "`{parameter}` cannot be used. {cause}",
+        "无法使用 `{parameter}`。{cause}"
+    )
 }

@@ -248,8 +248,8 @@ fn refuse_root(name: &str) -> Result<(), Error> {
     ))
 }
 
-pub(crate) fn invalid_parameter(place: &str, Text { en, zh }: Text) -> Error {
-    refusal!(InvalidParameterValue, "`{place}`: {en}.", "`{place}`：{zh}。")
+pub(crate) fn invalid_parameter(place: &str, problem: Text) -> Error {
+    refusal!(InvalidParameterValue, [problem], "`{place}`: {problem}.", "`{place}`：{problem}。")
 }
 
 /// Converts a permission to its form in the API.

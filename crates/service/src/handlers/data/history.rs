@@ -289,7 +289,7 @@ impl Service {
         has_period: bool,
     ) -> Vec<String> {
         let (first, last) = read.into_inner();
-        let Text { en: range, zh: chinese_range } = if last <= 1 {
+        let range = if last <= 1 {
             text!("Nothing has been written yet", "尚无任何写入")
         } else if first > last {
             text!("etcd has compacted all changes up to revision {last}", "etcd 已压缩修订版本 {last} 及之前的所有变更")
@@ -297,8 +297,9 @@ impl Service {
             text!("Changes before revision {first} are not listed", "修订版本 {first} 之前的变更未列出")
         };
         let mut warnings = vec![text!(
+            [range],
             "The instance has no WAL archive, so there are no times or etcd users. {range}. `cetcd archive enable {id}` records changes from now on.",
-            "该实例没有 WAL 归档，因此没有时间和 etcd 用户信息。{chinese_range}。`cetcd archive enable {id}` 可记录此后的变更。"
+            "该实例没有 WAL 归档，因此没有时间和 etcd 用户信息。{range}。`cetcd archive enable {id}` 可记录此后的变更。"
         )];
         warnings.extend(has_period.then(|| text!("The period was not applied.", "未按时段筛选。")));
         if first > 2 {

@@ -227,13 +227,14 @@ impl Service {
         }
         if is_partial {
             period.from = std::mem::take(&mut gaps).pop().map(|gap| gap.period.end);
-            let Text { en, zh } = match period.from.map(format_time_millis) {
+            let changes = match period.from.map(format_time_millis) {
                 Some(from) => text!("Changes before {from}", "{from} 之前的变更"),
                 None => text!("Older changes", "更早的变更"),
             };
             warn(text!(
-                "{en} are not listed yet, because they are still being indexed.",
-                "{zh}仍在建立索引，暂未列出。"
+                [changes],
+                "{changes} are not listed yet, because they are still being indexed.",
+                "{changes}仍在建立索引，暂未列出。"
             ));
         }
         let archive = self.storage.archives().and_then(|archives| archives.cached_record(id)).unwrap_or_default();
@@ -244,14 +245,15 @@ impl Service {
             .filter(|gap| wanted.from.is_none_or(|from| from <= gap.end) && wanted.to.is_none_or(|to| gap.start <= to));
         for gap in overlapping.rev().take(MAX_SHOWN_GAPS) {
             let (from, to) = (format_time_millis(gap.start), format_time_millis(gap.end));
-            let Text { en: when, zh: chinese } = if from == to {
+            let when = if from == to {
                 text!("at {from}", "{from} ")
             } else {
                 text!("from {from} to {to}", "{from} 至 {to} 之间")
             };
             warn(text!(
+                [when],
                 "History has a gap {when}. Changes in it, such as those of a restore, are not listed.",
-                "历史在 {chinese}有缺口，其间的变更（例如恢复造成的变更）不会列出。"
+                "历史在 {when}有缺口，其间的变更（例如恢复造成的变更）不会列出。"
             ));
         }
         let is_ambiguous = |twice: &&std::ops::Range<Timestamp>| {

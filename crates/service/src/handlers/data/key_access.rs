@@ -98,7 +98,7 @@ impl Service {
     }
 
     fn key_refusal(&self, context: &Context, id: &str, needed: KeyAccess) -> Text {
-        let Text { en, zh } =
+        let doing =
             if needed == KeyAccess::Write { Text::new("Changing", "修改") } else { Text::new("Reading", "读取") };
         let instance = self.find_instance(context, id);
 
@@ -107,7 +107,7 @@ impl Service {
         let is_undo = context.action.is_some_and(|action| undo.contains(&action.name));
 
         if self.key_access.is_some_and(|ceiling| ceiling < needed) {
-            let Text { en: setting, zh: chinese_setting } = if is_undo || needed == KeyAccess::Write {
+            let setting = if is_undo || needed == KeyAccess::Write {
                 Text::from_fn(|_| WRITE_SETTING_TEXT.to_owned())
             } else {
                 text!(
@@ -116,8 +116,9 @@ impl Service {
                 )
             };
             return text!(
-                "{en} keys is turned off on this server. To turn it on, set {setting} in the server settings.",
-                "此服务器未开启键的{zh}。如需开启，请在服务配置中设置 {chinese_setting}。"
+                [doing, setting],
+                "{doing} keys is turned off on this server. To turn it on, set {setting} in the server settings.",
+                "此服务器未开启键的{doing}。如需开启，请在服务配置中设置 {setting}。"
             );
         }
 
@@ -125,8 +126,9 @@ impl Service {
             let wanted = if is_undo { self.key_access.unwrap_or(KeyAccess::Write) } else { needed };
             let command = format!("`cetcd settings {id} --allow-keys {}`", to_wire(wanted));
             return text!(
-                "{en} the keys of this attached cluster is not allowed. To allow it, run {command}, or change the instance's configuration in the console.",
-                "尚未允许{zh}此接入集群的键。如需允许，请执行 {command}，或在控制台中修改该实例的配置。"
+                [doing],
+                "{doing} the keys of this attached cluster is not allowed. To allow it, run {command}, or change the instance's configuration in the console.",
+                "尚未允许{doing}此接入集群的键。如需允许，请执行 {command}，或在控制台中修改该实例的配置。"
             );
         }
 
@@ -134,16 +136,17 @@ impl Service {
             && !is_undo
             && instance.is_some()
             && context.user != context.account
-            && let Some(Text { en: advice, zh: chinese_advice }) = how_to_allow_reading(id)
+            && let Some(advice) = how_to_allow_reading(id)
         {
             return text!(
+                [advice],
                 "Reading the keys of this instance needs a policy that names `cetcd:DescribeEtcdKeys` without a wildcard.{advice}",
-                "读取此实例的键，需要在策略中明确写出 `cetcd:DescribeEtcdKeys`，通配符不能代替。{chinese_advice}"
+                "读取此实例的键，需要在策略中明确写出 `cetcd:DescribeEtcdKeys`，通配符不能代替。{advice}"
             );
         }
 
         let needs_no_password = instance.is_some_and(|instance| credentials_suffice(&instance));
-        let Text { en: limit, zh: chinese_limit } = if needs_no_password {
+        let limit = if needs_no_password {
             Text::new(
                 "callers whose policies also allow `cetcd:DescribeEtcdCredentials`",
                 "同时拥有 `cetcd:DescribeEtcdCredentials` 权限的调用者",
@@ -153,8 +156,9 @@ impl Service {
         };
         // Do not suggest `read`: it would take edits and undo away from callers who have them now.
         text!(
-            "{en} keys is limited to {limit}. To let policies alone decide for all instances, set {WRITE_SETTING_TEXT} in the server settings.",
-            "键的{zh}仅限{chinese_limit}。如需对所有实例仅按策略授权，请在服务配置中设置 {WRITE_SETTING_TEXT}。"
+            [doing, limit],
+            "{doing} keys is limited to {limit}. To let policies alone decide for all instances, set {WRITE_SETTING_TEXT} in the server settings.",
+            "键的{doing}仅限{limit}。如需对所有实例仅按策略授权，请在服务配置中设置 {WRITE_SETTING_TEXT}。"
         )
     }
 }

@@ -127,15 +127,15 @@ impl RestoreLog {
 
 fn summarize(restore: &PastRestore) -> Text {
     let PastRestore { snapshot, data_revision, .. } = restore;
-    let Text { en: data, zh: chinese_data } = match restore.moment.map(format_time_millis) {
+    let data = match restore.moment.map(format_time_millis) {
         Some(time) => text!("the data of {time}", " {time} 的数据"),
         None => text!("snapshot {snapshot}", "快照 {snapshot}"),
     };
-    let Text { en: source, zh: chinese_source } = match &restore.other_instance {
+    let source = match &restore.other_instance {
         Some(other) => text!("revision {data_revision} of {other}", "{other} 的修订版本 {data_revision}"),
         None => text!("revision {data_revision}", "修订版本 {data_revision}"),
     };
-    text!("restored {data} ({source}); cannot be undone", "恢复了{chinese_data}（{chinese_source}），无法撤销")
+    text!([data, source], "restored {data} ({source}); cannot be undone", "恢复了{data}（{source}），无法撤销")
 }
 
 #[cfg(test)]

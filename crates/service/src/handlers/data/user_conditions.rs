@@ -33,24 +33,27 @@ impl<T: PartialEq> Condition<T> {
     }
 
     /// `present` is `None` if the user or role does not exist.
-    fn check(&self, present: Option<&[T]>, Text { en, zh }: Text<&str>, name: &str) -> Result<(), Error> {
+    fn check(&self, present: Option<&[T]>, noun: Text<&str>, name: &str) -> Result<(), Error> {
         match (self, present) {
             (Self::Absent, None) => Ok(()),
             (Self::Absent, Some(_)) => Err(refusal!(
                 FailedOperationResourceExistAlready,
-                "The etcd {en} `{name}` already exists. Choose another name, or edit that {en}.",
-                "etcd {zh} `{name}` 已存在。请更换名称，或编辑该{zh}。"
+                [noun],
+                "The etcd {noun} `{name}` already exists. Choose another name, or edit that {noun}.",
+                "etcd {noun} `{name}` 已存在。请更换名称，或编辑该{noun}。"
             )),
             (Self::Has(_), None) => Err(refusal!(
                 ResourceNotFound,
-                "The etcd {en} `{name}` no longer exists, so nothing was changed.",
-                "etcd {zh} `{name}` 已不存在，因此未做任何修改。"
+                [noun],
+                "The etcd {noun} `{name}` no longer exists, so nothing was changed.",
+                "etcd {noun} `{name}` 已不存在，因此未做任何修改。"
             )),
             (Self::Has(expected), Some(present)) if has_same_items(expected, present) => Ok(()),
             (Self::Has(_), Some(_)) => Err(refusal!(
                 ResourceInUse,
-                "The etcd {en} `{name}` was modified after you read it, so nothing was changed. Check its current state, then try again.",
-                "etcd {zh} `{name}` 在读取之后被修改过，因此未做任何修改。请查看其当前状态后重试。"
+                [noun],
+                "The etcd {noun} `{name}` was modified after you read it, so nothing was changed. Check its current state, then try again.",
+                "etcd {noun} `{name}` 在读取之后被修改过，因此未做任何修改。请查看其当前状态后重试。"
             )),
         }
     }

@@ -291,7 +291,7 @@ impl TrialConnection<'_> {
 fn forbidden_address_error(error: &ClusterError) -> Option<Error> {
     use cetcd_core::desired::external::network::ForbiddenAddress;
     let ClusterError::Forbidden { address, why } = error else { return None };
-    let Text { en, zh } = match why {
+    let advice = match why {
         ForbiddenAddress::NotAllowed => Text::new(
             " Ask the server's operator to add its network.",
             "该地址不在服务器的 `external.allowed_networks` 范围内。请联系服务运维人员添加其所在网段。",
@@ -301,8 +301,9 @@ fn forbidden_address_error(error: &ClusterError) -> Option<Error> {
     };
     Some(refusal!(
         OperationDenied,
-        "cetcd may not connect to {address}: {why}.{en}",
-        "cetcd 不允许连接 {address}：{zh}"
+        [advice],
+        "cetcd may not connect to {address}: {why}.{advice}",
+        "cetcd 不允许连接 {address}：{advice}"
     ))
 }
 

@@ -1,6 +1,6 @@
 //! Explains the TLS library's errors about a member's certificate.
 
-use cetcd_api::{Error, Text, refusal, text};
+use cetcd_api::{Error, refusal, text};
 use cetcd_cluster::ClientUrl;
 
 const NEW_KEY_COMMAND: &str = "openssl req -newkey rsa:2048 -nodes -subj /CN=etcd -keyout server.key";
@@ -14,7 +14,7 @@ pub(super) fn explain_certificate_error(url: &ClientUrl, cause: &str) -> Option<
     let reissue =
         format!("{NEW_KEY_COMMAND} | {SIGN_COMMAND} -extfile <(echo subjectAltName={kind}:{})", url.address.host());
     let has = |names: &[&str]| names.iter().any(|name| cause.contains(name));
-    let Text { en, zh } = if has(&["CaUsedAsEndEntity"]) {
+    let problem = if has(&["CaUsedAsEndEntity"]) {
         text!(
             "is self-signed or marked as a CA, and is not in `CaCert`. Add that certificate itself to `CaCert` (--cacert).",
             "是自签名证书或被标记为 CA，且不在 `CaCert` 中。请将该证书本身加入 `CaCert`（--cacert）。"
@@ -34,5 +34,5 @@ pub(super) fn explain_certificate_error(url: &ClientUrl, cause: &str) -> Option<
     } else {
         return None;
     };
-    Some(refusal!(FailedOperation, "The certificate of {url} {en}", "{url} 的证书{zh}"))
+    Some(refusal!(FailedOperation, [problem], "The certificate of {url} {problem}", "{url} 的证书{problem}"))
 }

@@ -62,7 +62,7 @@ impl Service {
         let id = &instance.id;
         let status = self.view.status(id).filter(|status| status.has_v2_data() && to.minor == 6);
         let Some(status) = status else { return Ok(()) };
-        let Text { en, zh } = if !discard {
+        let advice = if !discard {
             text!(
                 "etcd 3.6 does not start with it. To delete it for good, add `--discard-v2-data` (DiscardV2Data).",
                 "etcd 3.6 无法带着这些数据启动。若要永久删除它们，请加上 `--discard-v2-data`（DiscardV2Data）。"
@@ -87,8 +87,9 @@ impl Service {
         };
         Err(refusal!(
             OperationDenied,
-            "The instance `{id}` has v2 data from its migration. {en}",
-            "实例 `{id}` 中有迁移带来的 v2 数据。{zh}"
+            [advice],
+            "The instance `{id}` has v2 data from its migration. {advice}",
+            "实例 `{id}` 中有迁移带来的 v2 数据。{advice}"
         ))
     }
 }

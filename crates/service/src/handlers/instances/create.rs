@@ -273,10 +273,11 @@ impl Service {
     }
 }
 
-fn quota_reached(limit: usize, Text { en, zh }: &Text, Text { en: retained_en, zh: retained_zh }: &Text) -> Error {
+fn quota_reached(limit: usize, place: &Text, retained: &Text) -> Error {
     refusal!(
         LimitExceededQuotaEtcdLimit,
-        "The account has reached its quota of {limit} etcd instances{en}. Delete an instance, or ask the server's operator to raise the quota.{retained_en}",
-        "账号{zh}的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。{retained_zh}"
+        [place, retained],
+        "The account has reached its quota of {limit} etcd instances{place}. Delete an instance, or ask the server's operator to raise the quota.{retained}",
+        "账号{place}的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。{retained}"
     )
 }

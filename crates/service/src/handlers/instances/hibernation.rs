@@ -111,11 +111,12 @@ impl Service {
         if matches!(phase, Phase::Running | Phase::Isolated) || self.open_change_task(id).is_some() {
             return Ok(());
         }
-        let Text { en: phase, zh: phase_zh } = localized_state_name(phase.as_str());
+        let phase = localized_state_name(phase.as_str());
         Err(refusal!(
             OperationDenied,
+            [phase],
             "The instance `{id}` is {phase}. It can hibernate only when it is running and all members are healthy. See `cetcd status {id}`.",
-            "实例 `{id}` 当前状态为“{phase_zh}”，所有成员正常运行后才能休眠。请查看 `cetcd status {id}`。"
+            "实例 `{id}` 当前状态为“{phase}”，所有成员正常运行后才能休眠。请查看 `cetcd status {id}`。"
         ))
     }
 

@@ -7,7 +7,7 @@ mod salvage;
 mod watched;
 
 use cetcd_api::{
-    Error, Text,
+    Error,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     refusal,
     structures::EtcdSurvivor,
@@ -67,8 +67,11 @@ impl Handler<RecoverEtcdInstance> for Service {
             let status = self.view.status(&instance.id);
             let mut response = recovery_response(context, &instance, status.as_deref());
             if let Some(restore) = self.needed_restore(&instance, context.now).filter(|_| !response.recoverable) {
-                let Text { en, zh } = restore.advice(&instance.id);
-                response.reason += &context.language.select(text!(". {en}", "。{zh}"));
+                response.reason += &context.language.select(text!(
+                    [advice = restore.advice(&instance.id)],
+                    ". {advice}",
+                    "。{advice}"
+                ));
             } else {
                 response.reason.extend(self.newer_snapshot_hint(context, &instance, status.as_deref()));
             }
@@ -143,12 +146,13 @@ impl Service {
         let RestorePoint::Snapshot { name, revision, .. } = &newest else { return None };
         let snapshot = self.view.snapshots_of(&instance.id).into_iter().find(|one| one.name == *name)?;
         let is_same_history = status?.is_on_branch(snapshot.branch());
-        let (Text { en, zh }, command) =
+        let (data, command) =
             (newest.text(), restore_step::for_restore_point(&newest, Some((instance, status?))).command(&instance.id));
         (is_same_history && *revision > survivor.revision).then(|| {
             context.language.select(text!(
-                ". A backup may have newer data: {en}. To restore that instead, run `{command}`",
-                "。备份中可能有更新的数据：{zh}。如需改为恢复它，请执行 `{command}`"
+                [data],
+                ". A backup may have newer data: {data}. To restore that instead, run `{command}`",
+                "。备份中可能有更新的数据：{data}。如需改为恢复它，请执行 `{command}`"
             ))
         })
     }
@@ -212,10 +216,10 @@ fn login_rejected_error(instance: &Instance) -> Error {
 
 fn not_recoverable_error(instance: &Instance, status: Option<&Status>) -> Error {
     let (id, reason) = (&instance.id, describe_quorum_loss(instance, status));
-    let Text { en, zh } = reason.text();
     refusal!(
         OperationDenied,
-        "The instance `{id}` cannot be recovered by force: {en}.",
-        "实例 `{id}` 无法强制恢复：{zh}。"
+        [cause = reason.text()],
+        "The instance `{id}` cannot be recovered by force: {cause}.",
+        "实例 `{id}` 无法强制恢复：{cause}。"
     )
 }

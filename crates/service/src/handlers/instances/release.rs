@@ -243,11 +243,12 @@ fn revocation_pending_error(id: &InstanceId) -> Error {
 }
 
 fn not_running_error(id: &InstanceId, phase: Phase) -> Error {
-    let Text { en: phase, zh: phase_zh } = localized_state_name(phase.as_str());
+    let phase = localized_state_name(phase.as_str());
     refusal!(
         OperationDenied,
+        [phase],
         "The instance `{id}` is {phase}. It can be released only when it is running and all members are healthy. See `cetcd status {id}`.",
-        "实例 `{id}` 当前状态为“{phase_zh}”，所有成员正常运行后才能移交。请查看 `cetcd status {id}`。"
+        "实例 `{id}` 当前状态为“{phase}”，所有成员正常运行后才能移交。请查看 `cetcd status {id}`。"
     )
 }
 

@@ -96,18 +96,19 @@ impl Service {
         &self,
         context: &Context,
         instance: &Instance,
-        Text { en, zh }: Text<&str>,
+        change: Text<&str>,
     ) -> Result<(), Error> {
         let id = &instance.id;
         let phase = phase(instance, self.view.status(id).as_deref(), None, context.now);
         if phase == Phase::Running {
             return Ok(());
         }
-        let Text { en: phase, zh: phase_zh } = localized_state_name(phase.as_str());
+        let phase = localized_state_name(phase.as_str());
         Err(refusal!(
             OperationDenied,
-            "The instance `{id}` is {phase}. It can be {en} only when it is running and all members are healthy.",
-            "实例 `{id}` 当前状态为“{phase_zh}”，所有成员正常运行后才能{zh}。"
+            [change, phase],
+            "The instance `{id}` is {phase}. It can be {change} only when it is running and all members are healthy.",
+            "实例 `{id}` 当前状态为“{phase}”，所有成员正常运行后才能{change}。"
         ))
     }
 }

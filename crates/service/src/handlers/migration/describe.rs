@@ -157,15 +157,16 @@ fn next_steps(
                 "托管实例的访问地址目前只能从 cetcd 服务器本机访问。若客户端在其他机器上，请先执行 `cetcd internet enable {id} --allow NETWORK`，并使用它输出的地址。"
             ));
         }
-        let Text { en: clients, zh: clients_zh } = if is_local {
+        let clients = if is_local {
             Text::new("clients on that server", "该服务器上的客户端")
         } else {
             Text::new("the clients", "客户端")
         };
         steps.push(if status.members.iter().any(|record| record.phase == MemberPhase::Running) {
             text!(
+                [clients],
                 "Move {clients} to {endpoint}, with the credentials from `cetcd credentials {id}`.",
-                "请将{clients_zh}切换到 {endpoint}，凭证可通过 `cetcd credentials {id}` 获取。"
+                "请将{clients}切换到 {endpoint}，凭证可通过 `cetcd credentials {id}` 获取。"
             )
         } else {
             text!(
@@ -296,7 +297,7 @@ fn data_rescue_steps(
         record.identity.is_some_and(|own| status.has_lost_history() || !has_left(progress, own.member_id))
     };
     if let Some(MemberRecord { ordinal, .. }) = status.members.iter().find(has_data) {
-        let Text { en: place, zh: place_zh } = if instance.spec.hosting.kubernetes().is_some() {
+        let place = if instance.spec.hosting.kubernetes().is_some() {
             let pod = id.member_name(*ordinal);
             text!("a copy of the data directory in the pod {pod}", "Pod {pod} 中数据目录的副本")
         } else {
@@ -305,21 +306,23 @@ fn data_rescue_steps(
         };
         // The host may have been lost together with the source.
         let has_started = status.members.iter().any(|record| record.phase != MemberPhase::Pending);
-        if let Some(Text { en, zh }) = restore.filter(|_| !has_started).map(|restore| restore.advice(id)) {
+        if let Some(advice) = restore.filter(|_| !has_started).map(|restore| restore.advice(id)) {
             return vec![text!(
-                "No hosted member has started. {en} If their disks still exist, they may have newer data: use `cetcd import` with {place}.",
-                "托管成员均未启动。{zh}若它们的磁盘仍在，其中可能有更新的数据，请用 `cetcd import` 导入：{place_zh}。"
+                [place, advice],
+                "No hosted member has started. {advice} If their disks still exist, they may have newer data: use `cetcd import` with {place}.",
+                "托管成员均未启动。{advice}若它们的磁盘仍在，其中可能有更新的数据，请用 `cetcd import` 导入：{place}。"
             )];
         }
         // The earlier backups may be ahead of the hosted members, or behind them.
         steps.push(text!(
+            [place],
             "To copy the newest data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} --at latest --new rescued`. If no member can provide a snapshot, that restore has only the earlier backups. Then also use `cetcd import` with {place}, and keep the copy with the newer data.",
-            "如需将最新的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} --at latest --new rescued`。若没有成员能提供快照，该恢复只能使用此前的备份。此时请再用 `cetcd import` 导入：{place_zh}，并保留数据较新的那一份。"
+            "如需将最新的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} --at latest --new rescued`。若没有成员能提供快照，该恢复只能使用此前的备份。此时请再用 `cetcd import` 导入：{place}，并保留数据较新的那一份。"
         ));
     } else {
         let nothing = || text!("No backup is usable.", "没有可用的备份。");
-        let Text { en, zh } = restore.map_or_else(nothing, |restore| restore.advice(id));
-        steps.push(text!("No hosted member has data. {en}", "托管成员都没有数据。{zh}"));
+        let advice = restore.map_or_else(nothing, |restore| restore.advice(id));
+        steps.push(text!([advice], "No hosted member has data. {advice}", "托管成员都没有数据。{advice}"));
     }
     steps
 }

@@ -145,22 +145,23 @@ fn can_finish(progress: &MigrationStatus) -> bool {
 }
 
 fn data_differs_error(id: &InstanceId, difference: &Reason) -> Error {
-    let Text { en, zh } = difference.text();
     refusal!(
         OperationDenied,
-        "Finishing the migration of the instance `{id}` could lose acknowledged writes: {en}. Run `cetcd migrate abort {id}`, and start again with the source's etcd version.",
-        "完成实例 `{id}` 的迁移可能丢失已确认的写入：{zh}。请执行 `cetcd migrate abort {id}`，再使用源集群的 etcd 版本重新开始。"
+        [evidence = difference.text()],
+        "Finishing the migration of the instance `{id}` could lose acknowledged writes: {evidence}. Run `cetcd migrate abort {id}`, and start again with the source's etcd version.",
+        "完成实例 `{id}` 的迁移可能丢失已确认的写入：{evidence}。请执行 `cetcd migrate abort {id}`，再使用源集群的 etcd 版本重新开始。"
     )
 }
 
 fn clients_connected_error(id: &str, clients: &[Text]) -> Error {
-    let Text { en, zh } = Text::from_fn(|language| {
+    let warnings = Text::from_fn(|language| {
         clients.iter().map(|texts| language.select(texts.as_ref()).as_str()).collect::<Vec<_>>().join(" ")
     });
     refusal!(
         OperationDenied,
-        "The migration was not finished. {en} Move the clients first. To finish while they are connected, run `cetcd migrate finish {id} --ignore-clients`.",
-        "未完成迁移。{zh}请先切换客户端。如需在它们仍然连接时完成迁移，请执行 `cetcd migrate finish {id} --ignore-clients`。"
+        [warnings],
+        "The migration was not finished. {warnings} Move the clients first. To finish while they are connected, run `cetcd migrate finish {id} --ignore-clients`.",
+        "未完成迁移。{warnings}请先切换客户端。如需在它们仍然连接时完成迁移，请执行 `cetcd migrate finish {id} --ignore-clients`。"
     )
 }
 

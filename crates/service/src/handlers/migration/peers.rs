@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use cetcd_api::{Error, Text, refusal, structures::EtcdPeerCredentials};
+use cetcd_api::{Error, refusal, structures::EtcdPeerCredentials};
 use cetcd_core::{EtcdVersion, InstanceId, effects::member::KeyPair};
 use cetcd_pki::{Authority, CaRefusal, CheckedCa, LeafRequest, inspect, tls::TlsMaterial};
 use cetcd_store::migration::{PeerCredentials, PeerIdentity};
@@ -105,11 +105,11 @@ fn identity_from_ca(ca: &str, key: &str, now: Timestamp) -> Result<(PeerIdentity
                 "私钥与 peer CA 不匹配。未提供 peer 证书时，必须使用该 CA 自己的私钥。"
             );
         }
-        let Text { en, zh } = refusal.text();
         refusal!(
             InvalidParameterValue,
-            "The peer CA and its key cannot be used. {en}",
-            "无法使用该 peer CA 及其私钥。{zh}"
+            [cause = refusal.text()],
+            "The peer CA and its key cannot be used. {cause}",
+            "无法使用该 peer CA 及其私钥。{cause}"
         )
     })?;
     let signer = KeyPair { cert: format!("{}{}", checked.cert, checked.issuers), key: checked.key.to_string() };

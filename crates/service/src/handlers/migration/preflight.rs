@@ -44,11 +44,12 @@ fn is_loopback(url: &ClientUrl) -> bool {
     url.address.socket().map_or_else(|| url.address.host() == "localhost", |socket| socket.ip().is_loopback())
 }
 
-pub(super) fn error_suggesting_import(Text { en, zh }: Text) -> Error {
+pub(super) fn error_suggesting_import(problem: Text) -> Error {
     refusal!(
         FailedOperation,
-        "{en} Alternatively, move the data with `cetcd import` or `cetcd snapshot restore --new`.",
-        "{zh}也可以改用 `cetcd import` 或 `cetcd snapshot restore --new` 迁移数据。"
+        [problem],
+        "{problem} Alternatively, move the data with `cetcd import` or `cetcd snapshot restore --new`.",
+        "{problem}也可以改用 `cetcd import` 或 `cetcd snapshot restore --new` 迁移数据。"
     )
 }
 
@@ -272,7 +273,7 @@ impl Source {
             return Ok(());
         }
         let gb = needed.saturating_mul(2).div_ceil(1_000_000_000);
-        let Text { en, zh } = if needed <= cetcd_core::desired::instance::MAX_RECOMMENDED_QUOTA_BYTES {
+        let advice = if needed <= cetcd_core::desired::instance::MAX_RECOMMENDED_QUOTA_BYTES {
             text!("Use a `DiskSize` of at least {gb}.", "请将 `DiskSize` 设为至少 {gb}。")
         } else if needed <= cetcd_core::desired::options::MAX_QUOTA_BYTES {
             text!(
@@ -288,8 +289,9 @@ impl Source {
         };
         Err(refusal!(
             FailedOperation,
-            "The source's backend quota is {needed} bytes, but the hosted members would have {hosted}, and could raise NOSPACE for the whole cluster. {en}",
-            "源集群的后端配额为 {needed} 字节，而托管成员只有 {hosted} 字节，可能使整个集群触发 NOSPACE。{zh}"
+            [advice],
+            "The source's backend quota is {needed} bytes, but the hosted members would have {hosted}, and could raise NOSPACE for the whole cluster. {advice}",
+            "源集群的后端配额为 {needed} 字节，而托管成员只有 {hosted} 字节，可能使整个集群触发 NOSPACE。{advice}"
         ))
     }
 
@@ -354,9 +356,8 @@ impl Source {
 
     fn patch_warning(&self, hosted: &EtcdVersion) -> Option<Text> {
         let other = self.versions.iter().rfind(|own| *own > hosted || (self.has_auth() && *own != hosted))?;
-        let Text { en: age, zh: age_zh } =
-            if other > hosted { Text::new("an older", "较旧") } else { Text::new("a newer", "较新") };
-        let Text { en: risk, zh: risk_zh } = if self.has_auth() {
+        let age = if other > hosted { Text::new("an older", "较旧") } else { Text::new("a newer", "较新") };
+        let risk = if self.has_auth() {
             Text::new(
                 "Authentication is on and patches check permissions differently, so one side can drop transactions that the other acknowledged. The finish is then refused.",
                 "源集群已开启认证，而各补丁版本的权限检查不同，一方可能丢弃另一方已确认的事务。届时将无法完成迁移。",
@@ -365,8 +366,9 @@ impl Source {
             Text::new("They lack the fixes of the later patch.", "托管成员缺少后续补丁版本的修复。")
         };
         Some(text!(
+            [age, risk],
             "The source runs etcd {other}, but the hosted members use {hosted}, {age} patch. {risk} To avoid that, install {other} on the cetcd server and choose it with --version (EtcdVersion).",
-            "源集群运行 etcd {other}，而托管成员使用{age_zh}的补丁版本 {hosted}。{risk_zh}如需避免，请在 cetcd 服务器上安装 {other}，并用 --version（EtcdVersion）选择它。"
+            "源集群运行 etcd {other}，而托管成员使用{age}的补丁版本 {hosted}。{risk}如需避免，请在 cetcd 服务器上安装 {other}，并用 --version（EtcdVersion）选择它。"
         ))
     }
 }

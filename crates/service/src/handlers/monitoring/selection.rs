@@ -125,8 +125,10 @@ impl Service {
             Some(status) if status.serves() => Ok((id, extra)),
             Some(status) => {
                 let (phase, reason) = (status.phase.as_str(), &status.reason);
-                let Text { en, zh } = reason.text();
-                Err(status_error(text, text!("it is {phase} ({en})", "当前状态为 {phase}（{zh}）")))
+                Err(status_error(
+                    text,
+                    text!([cause = reason.text()], "it is {phase} ({cause})", "当前状态为 {phase}（{cause}）"),
+                ))
             }
             None => Err(status_error(text, text!("it is being created", "实例正在创建"))),
         }
@@ -183,11 +185,12 @@ impl Service {
         let most = self.limits.instances_per_region;
         let count = self.view.prometheus_instances().iter().filter(|record| belongs_to_caller(context, record)).count();
         if count >= most {
-            let Text { en, zh } = self.region_phrase(&context.region);
+            let place = self.region_phrase(&context.region);
             return Err(refusal!(
                 ResourceInsufficient,
-                "The account has {count} Prometheus instances{en}, and the limit is {most}. Use an existing one in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus.",
-                "账号{zh}已有 {count} 个 Prometheus 实例，上限为 {most}。请在 `ExistedPrometheusInstanceId` 中指定已有实例，或通过 DeleteEtcdPrometheus 删除。"
+                [place],
+                "The account has {count} Prometheus instances{place}, and the limit is {most}. Use an existing one in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus.",
+                "账号{place}已有 {count} 个 Prometheus 实例，上限为 {most}。请在 `ExistedPrometheusInstanceId` 中指定已有实例，或通过 DeleteEtcdPrometheus 删除。"
             )
             .with_suggested_action(Suggestion::DeletePrometheus, "DeleteEtcdPrometheus"));
         }
@@ -215,12 +218,13 @@ impl Service {
     }
 }
 
-fn status_error(id: &str, Text { en, zh }: Text) -> Error {
+fn status_error(id: &str, cause: Text) -> Error {
     let named = PrometheusId::parse(id).map_or_else(String::new, |id| format!(" `{id}`"));
     refusal!(
         ResourceUnavailablePrometheusStatusError,
-        "The Prometheus instance{named} cannot be used: {en}. List the available ones with DescribeEtcdPrometheus.",
-        "Prometheus 实例{named} 不可用：{zh}。可通过 DescribeEtcdPrometheus 查看可用实例。"
+        [cause],
+        "The Prometheus instance{named} cannot be used: {cause}. List the available ones with DescribeEtcdPrometheus.",
+        "Prometheus 实例{named} 不可用：{cause}。可通过 DescribeEtcdPrometheus 查看可用实例。"
     )
     .with_suggested_action(Suggestion::ListPrometheus, "DescribeEtcdPrometheus")
 }

@@ -15,7 +15,7 @@ pub(super) fn shared_hosts(instance: &Instance, status: &Status, language: Langu
     let describe = |(node, members): (Option<&str>, Vec<String>)| {
         let count = members.len();
         let loses_quorum = count > fault_tolerance(all);
-        let Text { en, zh } = if loses_quorum {
+        let outcome = if loses_quorum {
             Text::new("the cluster loses quorum", "集群会失去法定人数")
         } else {
             Text::new("these members fail together", "这些成员会同时不可用")
@@ -26,8 +26,9 @@ pub(super) fn shared_hosts(instance: &Instance, status: &Status, language: Langu
                 "全部 {all} 个成员运行在同一台主机上。主机故障时，整个集群都不可用。"
             ),
             Some(node) => text!(
-                "{count} of {all} members run on the node {node}. If it fails, {en}.",
-                "{all} 个成员中有 {count} 个运行在节点 {node} 上。该节点故障时，{zh}。"
+                [outcome],
+                "{count} of {all} members run on the node {node}. If it fails, {outcome}.",
+                "{all} 个成员中有 {count} 个运行在节点 {node} 上。该节点故障时，{outcome}。"
             ),
         });
         EtcdSharedHost { node: node.map(str::to_owned), members: Some(members), loses_quorum, summary }

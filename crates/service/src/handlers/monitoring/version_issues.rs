@@ -151,19 +151,18 @@ impl<'a> Issue<'a> {
     }
 
     fn summary(&self, others: usize) -> Text {
-        let Text { en: issue, zh: issue_zh } = match self.kind {
+        let issue = match self.kind {
             Kind::Rare => Text::new("has a rare bug", "存在罕见缺陷"),
             Kind::Serious => Text::new("has a serious bug", "存在严重缺陷"),
             Kind::EndOfLife => Text::new("has reached end of life", "已停止维护"),
             Kind::AuthBypass => Text::new("has a permission bypass", "存在权限绕过漏洞"),
         };
-        let Text { en: fix, zh: fix_zh } =
-            self.fixed.map(|to| text!(" that is fixed in {to}", "，已在 {to} 中修复")).unwrap_or_default();
-        let Text { en: more, zh: more_zh } = match others + 1 {
+        let fix = self.fixed.map(|to| text!(" that is fixed in {to}", "，已在 {to} 中修复")).unwrap_or_default();
+        let more = match others + 1 {
             1 => Text::default(),
             all => text!(" (1 of {all} known issues)", "（共 {all} 个已知问题）"),
         };
         let version = self.version;
-        text!("etcd {version} {issue}{fix}{more}.", "etcd {version} {issue_zh}{fix_zh}{more_zh}。")
+        text!([issue, fix, more], "etcd {version} {issue}{fix}{more}.", "etcd {version} {issue}{fix}{more}。")
     }
 }

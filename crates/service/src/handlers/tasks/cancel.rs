@@ -122,11 +122,12 @@ fn auth_already_changed_error(task: &Task) -> Error {
 /// The refusal of a cancellation, with an alternative if there is one.
 fn not_cancellable_error(task: &Task) -> Error {
     let (id, kind) = (&task.id, task.type_name());
-    let error = |Text { en, zh }: Text| {
+    let error = |advice: Text| {
         refusal!(
             OperationDenied,
-            "The task `{id}` ({kind}) cannot be cancelled. {en}",
-            "任务 `{id}`（{kind}）无法取消。{zh}"
+            [advice],
+            "The task `{id}` ({kind}) cannot be cancelled. {advice}",
+            "任务 `{id}`（{kind}）无法取消。{advice}"
         )
     };
     match task.kind {

@@ -31,28 +31,31 @@ pub(super) fn import_error(failure: ImportFailure) -> Error {
 }
 
 pub(super) fn file_error(error: &FileError) -> Error {
-    let Text { en: create, zh: create_zh } =
+    let create =
         Text::new("Create a snapshot with `etcdctl snapshot save`.", "请使用 `etcdctl snapshot save` 创建快照。");
-    let Text { en: again, zh: again_zh } =
-        Text::new("Copy it again, or take a new snapshot.", "请重新复制该文件，或重新创建快照。");
-    let Text { en: unpack, zh: unpack_zh } =
-        Text::new("Unpack it, and import the snapshot itself.", "请先解包，再导入其中的快照。");
+    let again = Text::new("Copy it again, or take a new snapshot.", "请重新复制该文件，或重新创建快照。");
+    let unpack = Text::new("Unpack it, and import the snapshot itself.", "请先解包，再导入其中的快照。");
     match error {
-        FileError::Empty => refusal!(InvalidParameterValue, "The file is empty. {create}", "文件为空。{create_zh}"),
+        FileError::Empty => {
+            refusal!(InvalidParameterValue, [create], "The file is empty. {create}", "文件为空。{create}")
+        }
         FileError::Foreign => refusal!(
             InvalidParameterValue,
+            [create],
             "The file is not an etcd snapshot, or a gzip, zlib, zstd, xz, zip or tar file that contains one. {create}",
-            "该文件既不是 etcd 快照，也不是包含快照的 gzip、zlib、zstd、xz、zip 或 tar 文件。{create_zh}"
+            "该文件既不是 etcd 快照，也不是包含快照的 gzip、zlib、zstd、xz、zip 或 tar 文件。{create}"
         ),
         FileError::NotEtcd => refusal!(
             InvalidParameterValue,
+            [create],
             "The file is a bbolt database, but not one of etcd. {create}",
-            "该文件是 bbolt 数据库，但不是 etcd 的数据库。{create_zh}"
+            "该文件是 bbolt 数据库，但不是 etcd 的数据库。{create}"
         ),
         FileError::Unsupported(what) => refusal!(
             InvalidParameterValue,
+            [unpack],
             "The file uses {what}, which is not supported. {unpack}",
-            "不支持该文件的压缩或打包方式（{what}）。{unpack_zh}"
+            "不支持该文件的压缩或打包方式（{what}）。{unpack}"
         ),
         FileError::NoDatabase => refusal!(
             InvalidParameterValue,
@@ -61,17 +64,19 @@ pub(super) fn file_error(error: &FileError) -> Error {
         ),
         FileError::SeveralDatabases => refusal!(
             InvalidParameterValue,
+            [unpack],
             "The archive contains more than one database. {unpack}",
-            "压缩包中有多个数据库。{unpack_zh}"
+            "压缩包中有多个数据库。{unpack}"
         ),
         FileError::Truncated => {
-            refusal!(InvalidParameterValue, "The file is truncated. {again}", "文件不完整。{again_zh}")
+            refusal!(InvalidParameterValue, [again], "The file is truncated. {again}", "文件不完整。{again}")
         }
         FileError::Damaged(reason) => {
             refusal!(
                 InvalidParameterValue,
+                [again],
                 "The file is damaged: {reason}. {again}",
-                "文件已损坏：{reason}。{again_zh}"
+                "文件已损坏：{reason}。{again}"
             )
         }
         FileError::Torn(reason) => refusal!(
@@ -81,8 +86,9 @@ pub(super) fn file_error(error: &FileError) -> Error {
         ),
         FileError::Padded(bytes) => refusal!(
             InvalidParameterValue,
+            [again],
             "The file continues far beyond the {bytes} bytes that the database's header states. {again}",
-            "文件的长度远超数据库头部声明的 {bytes} 字节。{again_zh}"
+            "文件的长度远超数据库头部声明的 {bytes} 字节。{again}"
         ),
         FileError::DatabaseTooLarge(quota @ MAX_RECOMMENDED_QUOTA_BYTES..) => {
             let gibibytes = quota >> 30;
@@ -104,8 +110,9 @@ pub(super) fn file_error(error: &FileError) -> Error {
             let gibibytes = limit >> 30;
             refusal!(
                 InvalidParameterValue,
+                [create],
                 "The file or its unpacked content is larger than the limit of {gibibytes} GiB. {create}",
-                "文件或其解包后的内容超过 {gibibytes} GiB 的上限。{create_zh}"
+                "文件或其解包后的内容超过 {gibibytes} GiB 的上限。{create}"
             )
         }
         FileError::Input(reason) => refusal!(
@@ -254,7 +261,7 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
     }
     if !summary.alarms.is_empty() {
         let alarms = summary.alarms.iter().copied().collect::<Vec<_>>().join(", ");
-        let Text { en: advice, zh: advice_zh } = if summary.alarms.contains("CORRUPT") {
+        let advice = if summary.alarms.contains("CORRUPT") {
             Text::new(
                 " The source's members had different data, so check the keys.",
                 "源集群各成员的数据不一致，请检查键值。",
@@ -265,8 +272,9 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
         warn(
             "Alarms",
             text!(
+                [advice],
                 "The source had active alarms: {alarms}. They are cleared in the new instance.{advice}",
-                "源集群存在未解除的告警：{alarms}。新实例会清除这些告警。{advice_zh}"
+                "源集群存在未解除的告警：{alarms}。新实例会清除这些告警。{advice}"
             ),
         );
     }

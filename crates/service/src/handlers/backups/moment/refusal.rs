@@ -20,11 +20,11 @@ pub fn with_archive_off_hint(id: &InstanceId, error: Error) -> Error {
     if error.code() != Code::OperationDenied {
         return error;
     }
-    let Text { en, zh } = error.text();
     refusal!(
         OperationDenied,
-        "{en} The archive is off. To archive future writes, run `cetcd archive enable {id}`.",
-        "{zh}归档已关闭。如需归档今后的写入，请执行 `cetcd archive enable {id}`。"
+        [message = error.text()],
+        "{message} The archive is off. To archive future writes, run `cetcd archive enable {id}`.",
+        "{message}归档已关闭。如需归档今后的写入，请执行 `cetcd archive enable {id}`。"
     )
 }
 
@@ -54,8 +54,8 @@ pub fn invalid_time(text: &str, spans: &[Span]) -> Error {
     ))
 }
 
-pub fn not_covered<T: Display>(Text { en, zh }: Text<&str>, value: T, before: Option<T>, after: Option<T>) -> Error {
-    let Text { en: nearest_en, zh: nearest_zh } = match (before, after) {
+pub fn not_covered<T: Display>(noun: Text<&str>, value: T, before: Option<T>, after: Option<T>) -> Error {
+    let nearest = match (before, after) {
         (Some(before), Some(after)) => text!(
             "It falls in a gap. The nearest usable ones are {before} and {after}",
             "它位于缺口中，最近的可用值为 {before} 和 {after}"
@@ -66,8 +66,9 @@ pub fn not_covered<T: Display>(Text { en, zh }: Text<&str>, value: T, before: Op
     };
     refusal!(
         OperationDenied,
-        "The archive does not cover {en} {value}. {nearest_en}. `cetcd archive status` lists the ranges of all timelines.",
-        "归档未覆盖{zh} {value}。{nearest_zh}。`cetcd archive status` 可列出所有时间线的范围。"
+        [noun, nearest],
+        "The archive does not cover {noun} {value}. {nearest}. `cetcd archive status` lists the ranges of all timelines.",
+        "归档未覆盖{noun} {value}。{nearest}。`cetcd archive status` 可列出所有时间线的范围。"
     )
 }
 

@@ -292,10 +292,10 @@ fn chosen_snapshot<'a>(inventory: &'a BackupInventory, choice: &RestorePoint) ->
 }
 
 fn no_fresh_snapshot_error(id: &InstanceId, obstacle: &Error) -> Error {
-    let Text { en, zh } = obstacle.text();
     let text = text!(
-        "The latest data of `{id}` may be in no backup, and no snapshot can be taken. {en} To restore the newest backup instead, set `AcceptLoss`.",
-        "实例 `{id}` 的最新数据可能不在任何备份中，且目前无法创建快照。{zh}如需改为恢复最新的备份，请设置 `AcceptLoss`。"
+        [obstacle = obstacle.text()],
+        "The latest data of `{id}` may be in no backup, and no snapshot can be taken. {obstacle} To restore the newest backup instead, set `AcceptLoss`.",
+        "实例 `{id}` 的最新数据可能不在任何备份中，且目前无法创建快照。{obstacle}如需改为恢复最新的备份，请设置 `AcceptLoss`。"
     );
     Error::new(obstacle.code(), text)
 }

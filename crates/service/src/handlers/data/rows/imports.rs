@@ -35,12 +35,12 @@ impl PageBuilder<'_> {
         }
 
         let is_whole = row.writes.len() as u64 >= import.key_count();
-        let Text { en, zh } = if is_whole { summarize_row(row) } else { describe_totals(import) };
+        let summary = if is_whole { summarize_row(row) } else { describe_totals(import) };
         Some(EtcdChange {
             id,
             first_revision: whole.first,
             last_revision: whole.last,
-            summary: self.language.select(text!("import: {en}", "导入：{zh}")),
+            summary: self.language.select(text!([summary], "import: {summary}", "导入：{summary}")),
             created_count: change.created_count.max(import.created),
             updated_count: change.updated_count.max(import.updated),
             deleted_count: change.deleted_count.max(import.deleted),

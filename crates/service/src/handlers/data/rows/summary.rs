@@ -59,7 +59,7 @@ fn describe_action(row: &Row<'_>, action: Action) -> Option<Text> {
     let count = writes.len();
     let folder = escape(common_folder(keys));
 
-    let Text { en: verb, zh: chinese } = action_verb(action);
+    let verb = action_verb(action);
     let names: Vec<String> = writes.iter().take(MAX_NAMED_KEYS).map(|write| key_label(write)).collect();
     let (list, chinese_list, more) = (names.join(", "), names.join("、"), count - names.len());
     Some(match (first.object.as_deref(), count) {
@@ -70,16 +70,16 @@ fn describe_action(row: &Row<'_>, action: Action) -> Option<Text> {
             text!("{list}: {}", "{list}：{}", describe_aspects(object))
         }
         (None, 2..) if !folder.is_empty() => {
-            text!("{verb} {count} keys in {folder}", "在 {folder} 下{chinese} {count} 个键")
+            text!([verb], "{verb} {count} keys in {folder}", "在 {folder} 下{verb} {count} 个键")
         }
-        _ if more == 0 => text!("{verb} {list}", "{chinese} {chinese_list}"),
-        _ => text!("{verb} {list} and {more} more", "{chinese} {chinese_list} 等 {count} 项"),
+        _ if more == 0 => text!([verb], "{verb} {list}", "{verb} {chinese_list}"),
+        _ => text!([verb], "{verb} {list} and {more} more", "{verb} {chinese_list} 等 {count} 项"),
     })
 }
 
-fn with_object_count(Text { en, zh }: Text, count: usize) -> Text {
+fn with_object_count(subject: Text, count: usize) -> Text {
     let plural = if count == 1 { "" } else { "s" };
-    text!("{en} ({count} object{plural})", "{zh}（{count} 个对象）")
+    text!([subject], "{subject} ({count} object{plural})", "{subject}（{count} 个对象）")
 }
 
 /// Summarizes a row, in English and in Chinese.
@@ -87,30 +87,30 @@ pub(in super::super) fn summarize_row(row: &Row<'_>) -> Text {
     let count = row.changes;
     if row.is_running {
         let key = key_label(row.first_write());
-        let Text { en: others, zh } =
-            if row.writes.len() > count { Text::new(" and other keys", "等键 ") } else { Text::new("", "") };
+        let others = if row.writes.len() > count { Text::new(" and other keys", "等键 ") } else { Text::new("", "") };
         return text!(
+            [others],
             "updated {key}{others} {count} times (this ID undoes only the last update)",
-            "更新了 {key} {zh}{count} 次（此 ID 只撤销最后一次更新）"
+            "更新了 {key} {others}{count} 次（此 ID 只撤销最后一次更新）"
         );
     }
-    let Text { en, zh } = describe_effects(row);
-    if count > 1 { text!("{count} changes: {en}", "{count} 项变更：{zh}") } else { Text { en, zh } }
+    let effects = describe_effects(row);
+    if count > 1 { text!([effects], "{count} changes: {effects}", "{count} 项变更：{effects}") } else { effects }
 }
 
 /// The summary of the writes that an undo made.
 fn summarize_undo(row: &Row<'_>, undo: &Undo) -> Text {
-    let Text { en: subject, zh: chinese_subject } = match &undo.subject {
+    let subject = match &undo.subject {
         Subject::Changes(id, 0) => text!("undo of {id}", "撤销 {id}"),
         Subject::Changes(id, more) => text!("undo of {id} and {more} more", "撤销 {id} 及另外 {more} 项"),
         Subject::Revision(revision) => text!("undo to revision {revision}", "撤销至修订版本 {revision}"),
         Subject::Snapshot(name) => text!("undo from snapshot {name}", "从快照 {name} 撤销"),
     };
-    let Text { en, zh } = describe_effects(row);
+    let effects = describe_effects(row);
     if undo.is_reversal {
-        text!("reversal of the {subject}: {en}", "还原“{chinese_subject}”：{zh}")
+        text!([subject, effects], "reversal of the {subject}: {effects}", "还原“{subject}”：{effects}")
     } else {
-        text!("{subject}: {en}", "{chinese_subject}：{zh}")
+        text!([subject, effects], "{subject}: {effects}", "{subject}：{effects}")
     }
 }
 

@@ -44,8 +44,8 @@ pub(super) fn burst_notes(instance: &InstanceId, id: &ChangeId, writes: &[Write]
         );
         let entry = |(folder, count): (&[u8], usize)| format!("{}* ({count})", escape(folder));
         let list = counts.into_iter().map(entry).collect::<Vec<_>>().join(", ");
-        let Text { en, zh } = action_verb(action);
-        notes.extend((!list.is_empty()).then(|| text!("They {en} {list}.", "它们{zh} {list}。")));
+        let verb = action_verb(action);
+        notes.extend((!list.is_empty()).then(|| text!([verb], "They {verb} {list}.", "它们{verb} {list}。")));
     }
 
     let excepted = writes.iter().filter(|write| id.exceptions().contains(&write.revision));
@@ -66,9 +66,10 @@ pub(super) fn whole_burst_note(instance: &InstanceId, source: &Source, burst: &R
     let timeline =
         if let Source::Timeline(timeline) = source { format!(" --timeline {timeline}") } else { String::new() };
     let command = format!("cetcd undo {instance} --change {}{timeline}", burst.id);
-    let Text { en, zh } = summarize_row(burst);
+    let summary = summarize_row(burst);
     text!(
-        "This is only a part of {en}, which may be from different people. To undo them all, run `{command}`.",
-        "这只是以下内容的一部分：{zh}。它们可能出自不同的人。如需全部撤销，请执行 `{command}`。"
+        [summary],
+        "This is only a part of {summary}, which may be from different people. To undo them all, run `{command}`.",
+        "这只是以下内容的一部分：{summary}。它们可能出自不同的人。如需全部撤销，请执行 `{command}`。"
     )
 }

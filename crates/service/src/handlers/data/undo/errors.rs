@@ -21,11 +21,8 @@ use super::{
 };
 use crate::{Service, handlers::lookup::format_api_time};
 
-fn with_advice(Text { en, zh }: Text, advice: Option<Text>) -> Error {
-    let Some(Text { en: more_english, zh: more_chinese }) = advice else {
-        return Error::new(Code::OperationDenied, Text { en, zh });
-    };
-    refusal!(OperationDenied, "{en} {more_english}", "{zh}{more_chinese}")
+fn with_advice(problem: Text, advice: Option<Text>) -> Error {
+    Error::new(Code::OperationDenied, advice.into_iter().fold(problem, Text::followed_by))
 }
 
 pub(super) fn quota_exceeded_text(id: &InstanceId, room: QuotaEstimate) -> Text {
@@ -78,14 +75,15 @@ pub(super) fn no_key_in_change() -> Error {
 }
 
 pub(super) fn did_not_exist(subject: &Subject, revision: u64) -> Error {
-    let Text { en, zh } = match subject {
+    let missing = match subject {
         Subject::Namespace(name) => text!("The namespace {name}", "命名空间 {name}"),
         Subject::Object(object, _) => text!("The object {object}", "对象 {object}"),
     };
     refusal!(
         OperationDenied,
-        "{en} did not exist at revision {revision}, so no key matched. Check its name, or choose another target.",
-        "{zh} 在修订版本 {revision} 时不存在，因此没有匹配的键。请检查名称，或选择其他目标。"
+        [missing],
+        "{missing} did not exist at revision {revision}, so no key matched. Check its name, or choose another target.",
+        "{missing} 在修订版本 {revision} 时不存在，因此没有匹配的键。请检查名称，或选择其他目标。"
     )
 }
 
@@ -201,10 +199,11 @@ impl Service {
                 "在 etcd 尚存的修订版本中未找到相应的删除记录，且该实例没有 WAL 归档。"
             )
         };
-        let advice = self.snapshot_advice(id, None).map(|Text { en, zh }| {
+        let advice = self.snapshot_advice(id, None).map(|advice| {
             text!(
-                "{en} If the keys were deleted before that, choose an earlier one from `cetcd snapshot list {id}`.",
-                "{zh}如果键在此之前就已被删除，请从 `cetcd snapshot list {id}` 中选择更早的快照。"
+                [advice],
+                "{advice} If the keys were deleted before that, choose an earlier one from `cetcd snapshot list {id}`.",
+                "{advice}如果键在此之前就已被删除，请从 `cetcd snapshot list {id}` 中选择更早的快照。"
             )
         });
         with_advice(sentence, advice)

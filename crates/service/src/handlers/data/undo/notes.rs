@@ -86,10 +86,11 @@ pub(super) fn change_start(id: &ChangeId, first: &Write) -> Text {
     text!("The change {id} began at {time}.", "变更 {id} 始于 {time}。")
 }
 
-pub(super) fn neighbour_not_included(id: &ChangeId, Text { en, zh }: Text) -> Text {
+pub(super) fn neighbour_not_included(id: &ChangeId, summary: Text) -> Text {
     text!(
-        "Not included, but made at about the same time: {id}, {en}.",
-        "以下变更大约同时发生，但未包含在内：{id}，{zh}。"
+        [summary],
+        "Not included, but made at about the same time: {id}, {summary}.",
+        "以下变更大约同时发生，但未包含在内：{id}，{summary}。"
     )
 }
 
@@ -134,7 +135,7 @@ fn join_sample_names(sample: &Sample) -> String {
 
 fn describe_skipped(skip: Skip, sample: &Sample) -> Text {
     let (count, names, word) = (sample.count, join_sample_names(sample), skip.as_str());
-    let Text { en, zh } = match skip {
+    let why = match skip {
         Skip::LeaseGone => {
             return text!(
                 "Skipping {count} whose lease is gone ({names}). --drop-leases writes such keys without a lease.",
@@ -248,16 +249,16 @@ fn describe_skipped(skip: Skip, sample: &Sample) -> Text {
             "其节点端口或集群 IP 已被另一个 Service 占用。请先修改或删除那个 Service。",
         ),
     };
-    let Text { en: flag, zh: chinese_flag } = if Skip::overridable_reasons().any(|allowable| allowable == skip) {
+    let flag = if Skip::overridable_reasons().any(|allowable| allowable == skip) {
         text!(" `--allow {word}` overrides this.", "`--allow {word}` 可强制执行。")
     } else {
         Text::default()
     };
-    text!("Leaving out {count} ({names}). {en}{flag}", "跳过 {count} 个（{names}）。{zh}{chinese_flag}")
+    text!([why, flag], "Leaving out {count} ({names}). {why}{flag}", "跳过 {count} 个（{names}）。{why}{flag}")
 }
 
 fn describe_caution(caution: Caution, sample: &Sample) -> Text {
-    let (Text { en, zh }, Text { en: advice, zh: chinese_advice }) = match caution {
+    let (problem, advice) = match caution {
         Caution::RunsAgain => (
             Text::new("Unfinished Jobs would run again", "未完成的 Job 会再次运行"),
             Text::new("`--exclude jobs` leaves them out.", "`--exclude jobs` 可将其排除。"),
@@ -377,7 +378,7 @@ fn describe_caution(caution: Caution, sample: &Sample) -> Text {
         ),
     };
     let (count, names) = (sample.count, join_sample_names(sample));
-    text!("{en} ({count}: {names}). {advice}", "{zh}（{count} 个：{names}）。{chinese_advice}")
+    text!([advice, problem], "{problem} ({count}: {names}). {advice}", "{problem}（{count} 个：{names}）。{advice}")
 }
 
 pub(super) fn for_plan(summary: &Summary, request: &Request, room: QuotaEstimate) -> Vec<Text> {

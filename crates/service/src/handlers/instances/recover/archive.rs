@@ -1,7 +1,7 @@
 //! Recovers a lost quorum from the archive, if that has entries that the surviving members lack.
 
 use cetcd_api::{
-    Code, Error, Language, Text,
+    Code, Error, Language,
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     refusal,
 };
@@ -114,11 +114,11 @@ impl Service {
 fn archive_unusable_error(id: &InstanceId, error: &Error, into: Destination) -> Error {
     let restore = RestoreStep { data: RestoreData::Latest { accept_loss: true }, into };
     let command = restore.command(id);
-    let Text { en, zh } = error.text();
     refusal!(
         OperationDenied,
-        "The archive may be newer than the surviving members, but it cannot be used. {en} To recover without it, set `SkipArchive`. To restore as much of it as possible, run `{command}`.",
-        "归档可能比幸存成员更新，但无法使用。{zh}如需不使用归档进行恢复，请设置 `SkipArchive`；如需尽量恢复归档，请执行 `{command}`。"
+        [cause = error.text()],
+        "The archive may be newer than the surviving members, but it cannot be used. {cause} To recover without it, set `SkipArchive`. To restore as much of it as possible, run `{command}`.",
+        "归档可能比幸存成员更新，但无法使用。{cause}如需不使用归档进行恢复，请设置 `SkipArchive`；如需尽量恢复归档，请执行 `{command}`。"
     )
     .with_suggestion(Suggestion::Restore(restore))
 }

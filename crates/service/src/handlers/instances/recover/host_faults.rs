@@ -1,7 +1,7 @@
 //! Declines a forced recovery while a fault of the host keeps members with their data from starting.
 
 use cetcd_api::{
-    Code, Error, Text,
+    Code, Error,
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     text,
 };
@@ -24,14 +24,14 @@ impl Service {
         }
 
         let faults: Reason = status.host_faults_in_outage().map(|(ordinal, fault)| fault.fact(ordinal)).collect();
-        let Text { en, zh } = faults.text();
         let reason = text!(
-            "{en}. The cause is on the host. Remove it, and cetcd restarts the members with their data. If it cannot be removed, run `cetcd recover {id} --accept-loss` (AcceptLoss in the API), which can lose acknowledged writes",
-            "{zh}。原因在主机上。排除之后，cetcd 会用原有数据重启成员。若无法排除，请执行 `cetcd recover {id} --accept-loss`（即 API 的 AcceptLoss），这可能丢失已确认的写入"
+            [faults = faults.text()],
+            "{faults}. The cause is on the host. Remove it, and cetcd restarts the members with their data. If it cannot be removed, run `cetcd recover {id} --accept-loss` (AcceptLoss in the API), which can lose acknowledged writes",
+            "{faults}。原因在主机上。排除之后，cetcd 会用原有数据重启成员。若无法排除，请执行 `cetcd recover {id} --accept-loss`（即 API 的 AcceptLoss），这可能丢失已确认的写入"
         );
         if request.dry_run != Some(true) {
-            let Text { en, zh } = reason;
-            let text = text!("The instance `{id}` was not recovered: {en}.", "未恢复实例 `{id}`：{zh}。");
+            let text =
+                text!([reason], "The instance `{id}` was not recovered: {reason}.", "未恢复实例 `{id}`：{reason}。");
             return Err(Error::new(Code::OperationDenied, text));
         }
 

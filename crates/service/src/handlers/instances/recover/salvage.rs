@@ -47,12 +47,12 @@ impl Service {
             let restore =
                 self.restore_step(id, found).filter(|_| salvage.snapshot.is_some() || !found.needs_acceptance());
             let instead = restore.as_ref().map(|restore| [found.summary(), restore.advice(id)]);
-            for Text { en, zh } in instead.into_iter().flatten().chain(found.blocking_omissions().map(Omission::text)) {
-                texts = Text::new(format!("{} {en}", texts.en), format!("{}{zh}", texts.zh));
+            for more in instead.into_iter().flatten().chain(found.blocking_omissions().map(Omission::text)) {
+                texts = texts.followed_by(more);
             }
             if !is_dry_run {
-                let Text { en, zh } = texts;
-                let text = text!("The instance `{id}` was not recovered: {en}", "未恢复实例 `{id}`：{zh}");
+                let text =
+                    text!([texts], "The instance `{id}` was not recovered: {texts}", "未恢复实例 `{id}`：{texts}");
                 let error = Error::new(Code::OperationDenied, text);
                 return Err(restore.into_iter().map(Suggestion::Restore).fold(error, SuggestionExt::with_suggestion));
             }

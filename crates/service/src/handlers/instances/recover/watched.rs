@@ -34,15 +34,15 @@ impl Service {
             return Ok(());
         }
         let summary = self.list_archive(id).await?.record.summary();
-        let Some(NewerArchivedWrites { text: Text { en, zh }, restore, .. }) =
-            self.newer_watched_writes(&instance, &status, summary)
+        let Some(NewerArchivedWrites { text, restore, .. }) = self.newer_watched_writes(&instance, &status, summary)
         else {
             return Ok(());
         };
         let error = refusal!(
             OperationDenied,
-            "{en} To recover without the later writes, set `SkipArchive`. The archive keeps them until they expire, and you can restore it in place afterwards. Nothing was changed.",
-            "{zh}如需在不含较新写入的情况下强制恢复，请设置 `SkipArchive`。这些写入在过期前仍保留在归档中，之后仍可原地恢复。未做任何更改。"
+            [text],
+            "{text} To recover without the later writes, set `SkipArchive`. The archive keeps them until they expire, and you can restore it in place afterwards. Nothing was changed.",
+            "{text}如需在不含较新写入的情况下强制恢复，请设置 `SkipArchive`。这些写入在过期前仍保留在归档中，之后仍可原地恢复。未做任何更改。"
         );
         Err(restore.map(Suggestion::Restore).into_iter().fold(error, Error::with_suggestion))
     }
@@ -70,8 +70,8 @@ impl Service {
             "归档已达到修订版本 {reached}，最新的幸存成员的修订版本为 {kept}。"
         );
         let obstacles = found.blocking_omissions().map(Omission::text);
-        for Text { en, zh } in obstacles.chain(restore.iter().map(|restore| restore.advice(&instance.id))) {
-            text = Text::new(format!("{} {en}", text.en), format!("{}{zh}", text.zh));
+        for more in obstacles.chain(restore.iter().map(|restore| restore.advice(&instance.id))) {
+            text = text.followed_by(more);
         }
         Some(NewerArchivedWrites { text, restore, revision: end.map(RestorePoint::revision) })
     }

@@ -1,6 +1,6 @@
 //! The texts of events, in English and in Chinese.
 
-use cetcd_api::{Language, Text};
+use cetcd_api::{Language, Text, text};
 use cetcd_core::{
     Event,
     report::{
@@ -16,9 +16,8 @@ use cetcd_core::{
 
 use crate::handlers::state_words::localized_state_name;
 
-/// Describes the event. `{member}` stands for the member's name, `{}` for the event's subject, and `{since}` for its start.
+/// Describes the event. `member` is the name of its member.
 pub(super) fn message(language: Language, event: &Event, member: &str) -> String {
-    let sentence = language.select(message_template(event));
     let about = match event.kind {
         EventKind::ConditionRaised | EventKind::ConditionCleared => title_override(&event.reason)
             .map_or_else(|| describe_condition(language, &event.detail), |title| language.select(title)),
@@ -29,196 +28,201 @@ pub(super) fn message(language: Language, event: &Event, member: &str) -> String
         _ => &event.detail,
     };
     let since = event.since.map(|since| format!("{since:.0}")).unwrap_or_default();
-    let repeats = event.times.map(|times| {
-        language
-            .select(Text::new(" This happened {times} times since {since}.", "自 {since} 起共发生 {times} 次。"))
-            .replace("{times}", &times.to_string())
-    });
+    let repeats = event
+        .times
+        .map(|times| text!("This happened {times} times since {since}.", "自 {since} 起共发生 {times} 次。"));
 
-    let text = sentence.to_owned() + &repeats.unwrap_or_default();
-    let text = text.replace("{since}", &since).replace("{member}", member).replace("{}", about);
+    let text = language.select(repeats.into_iter().fold(sentence(event, member, about, &since), Text::followed_by));
     if event.kind == EventKind::ConditionRaised { capitalized(&text) } else { text }
 }
 
-fn message_template(event: &Event) -> Text<&'static str> {
+/// `about` is the event's subject, and `since` its start.
+fn sentence(event: &Event, member: &str, about: &str, since: &str) -> Text {
     let detail = event.detail.as_str();
     match event.kind {
-        EventKind::TaskBegun => Text::new("Task started: {}.", "任务已开始：{}。"),
-        EventKind::TaskDone => Text::new("Task finished: {}.", "任务已完成：{}。"),
-        EventKind::TaskFailed => Text::new("Task failed: {}.", "任务失败：{}。"),
-        EventKind::StatusChanged => Text::new("Status changed: {}.", "状态变更：{}。"),
-        EventKind::ConditionRaised => Text::new("{}.", "{}。"),
+        EventKind::TaskBegun => text!("Task started: {about}.", "任务已开始：{about}。"),
+        EventKind::TaskDone => text!("Task finished: {about}.", "任务已完成：{about}。"),
+        EventKind::TaskFailed => text!("Task failed: {about}.", "任务失败：{about}。"),
+        EventKind::StatusChanged => text!("Status changed: {about}.", "状态变更：{about}。"),
+        EventKind::ConditionRaised => text!("{about}.", "{about}。"),
         EventKind::ConditionCleared => match condition_named(detail) {
-            Some(ConditionKind::Managed) => Text::new("Resumed automatic repair.", "已恢复自动修复。"),
-            Some(ConditionKind::Quorum) => Text::new("The cluster has quorum again.", "集群已恢复法定人数。"),
-            Some(ConditionKind::MembersHealthy) => Text::new("All members are healthy again.", "所有成员已恢复健康。"),
-            _ => Text::new("Resolved: {}.", "问题已解决：{}。"),
+            Some(ConditionKind::Managed) => text!("Resumed automatic repair.", "已恢复自动修复。"),
+            Some(ConditionKind::Quorum) => text!("The cluster has quorum again.", "集群已恢复法定人数。"),
+            Some(ConditionKind::MembersHealthy) => text!("All members are healthy again.", "所有成员已恢复健康。"),
+            _ => text!("Resolved: {about}.", "问题已解决：{about}。"),
         },
-        EventKind::MemberServing => Text::new("{member} is healthy.", "{member} 已提供服务。"),
+        EventKind::MemberServing => text!("{member} is healthy.", "{member} 已提供服务。"),
         EventKind::MemberDown if detail == DETAIL_PLANNED => {
-            Text::new("{member} was taken out of service for a planned operation.", "{member} 因计划内的操作暂停服务。")
+            text!("{member} was taken out of service for a planned operation.", "{member} 因计划内的操作暂停服务。")
         }
         EventKind::MemberDown if detail == DETAIL_REBOOT => {
-            Text::new("{member} stopped because its host restarted.", "{member} 因主机重启而停止。")
+            text!("{member} stopped because its host restarted.", "{member} 因主机重启而停止。")
         }
         EventKind::MemberDown if detail == DETAIL_SHUTDOWN => {
-            Text::new("{member} was stopped by `cetcd shutdown`.", "{member} 已由 `cetcd shutdown` 停止。")
+            text!("{member} was stopped by `cetcd shutdown`.", "{member} 已由 `cetcd shutdown` 停止。")
         }
-        EventKind::MemberDown => Text::new("{member} is down.", "{member} 停止提供服务。"),
+        EventKind::MemberDown => text!("{member} is down.", "{member} 停止提供服务。"),
         EventKind::MemberRestarted if detail.is_empty() => {
-            Text::new("{member} was restarted.", "已重新启动 {member}。")
+            text!("{member} was restarted.", "已重新启动 {member}。")
         }
-        EventKind::MemberRestarted => Text::new("Members {} were restarted.", "已重新启动成员 {}。"),
-        EventKind::MemberEnded if detail.is_empty() => Text::new("{member} was stopped.", "已停止 {member}。"),
+        EventKind::MemberRestarted => text!("Members {about} were restarted.", "已重新启动成员 {about}。"),
+        EventKind::MemberEnded if detail.is_empty() => text!("{member} was stopped.", "已停止 {member}。"),
         EventKind::MemberEnded => {
-            Text::new("{member} was stopped and will be rolled back to {}.", "已停止 {member}，将回退到 {}。")
+            text!("{member} was stopped and will be rolled back to {about}.", "已停止 {member}，将回退到 {about}。")
         }
         EventKind::MemberRolled => {
-            Text::new("{member} was stopped for a rolling restart.", "已停止 {member}，进行滚动重启。")
+            text!("{member} was stopped for a rolling restart.", "已停止 {member}，进行滚动重启。")
         }
         EventKind::MemberUpgraded => {
-            Text::new("{member} was stopped to change its etcd version: {}.", "已停止 {member}，将以新版本启动：{}。")
+            text!(
+                "{member} was stopped to change its etcd version: {about}.",
+                "已停止 {member}，将以新版本启动：{about}。"
+            )
         }
-        EventKind::DatabaseTransferred => Text::new(
+        EventKind::DatabaseTransferred => text!(
             "{member} fell behind during its restart and was sent the whole database, which can stall clients. With \
              etcd 3.6 or later, a higher `snapshot-catchup-entries` option can avoid this, but uses more memory.",
             "{member} 在重启期间落后过多，因此接收了整个数据库，这可能使客户端短暂停顿。\
              在 etcd 3.6 及更高版本上，调高 `snapshot-catchup-entries` 选项可以避免这种情况，但会占用更多内存。",
         ),
-        EventKind::MemberAdded => Text::new("{member} was added to the cluster.", "已将 {member} 加入集群。"),
+        EventKind::MemberAdded => text!("{member} was added to the cluster.", "已将 {member} 加入集群。"),
         EventKind::MemberJoined => {
-            Text::new("{member} was started and is catching up.", "已启动 {member}，正在追赶数据。")
+            text!("{member} was started and is catching up.", "已启动 {member}，正在追赶数据。")
         }
-        EventKind::MemberPromoted => Text::new(
-            "{member} has caught up and was promoted to a voting member.",
-            "{member} 已追上数据并获得投票权。",
-        ),
-        EventKind::MemberRemoved if !detail.is_empty() => Text::new(
-            "The member {}, which cetcd does not run, was removed from the cluster.",
-            "已将不由 cetcd 运行的成员 {} 移出集群。",
+        EventKind::MemberPromoted => {
+            text!("{member} has caught up and was promoted to a voting member.", "{member} 已追上数据并获得投票权。",)
+        }
+        EventKind::MemberRemoved if !detail.is_empty() => text!(
+            "The member {about}, which cetcd does not run, was removed from the cluster.",
+            "已将不由 cetcd 运行的成员 {about} 移出集群。",
         ),
         EventKind::PeerUrlPutBack => {
-            Text::new("The peer URL of {member} was reset to {}.", "已将 {member} 的 peer URL 恢复为 {}。")
+            text!("The peer URL of {member} was reset to {about}.", "已将 {member} 的 peer URL 恢复为 {about}。")
         }
-        EventKind::MemberRemoved => Text::new("{member} was removed from the cluster.", "已将 {member} 移出集群。"),
-        EventKind::MemberReplaced if detail.is_empty() => Text::new(
+        EventKind::MemberRemoved => text!("{member} was removed from the cluster.", "已将 {member} 移出集群。"),
+        EventKind::MemberReplaced if detail.is_empty() => text!(
             "The data of {member} was quarantined. It will rejoin as a new member.",
             "已隔离 {member} 的数据，将重新加入集群。",
         ),
-        EventKind::MemberReplaced => Text::new(
-            "The data of members {} was quarantined. They will rejoin as new members.",
-            "已隔离成员 {} 的数据，将重新加入集群。",
+        EventKind::MemberReplaced => text!(
+            "The data of members {about} was quarantined. They will rejoin as new members.",
+            "已隔离成员 {about} 的数据，将重新加入集群。",
         ),
-        EventKind::MemberMoving => Text::new(
+        EventKind::MemberMoving => text!(
             "{member} is being replaced by a member with a new volume.",
             "正在用使用新存储卷的成员替换 {member}。",
         ),
-        EventKind::AddressChanged => Text::new("The address of a Service changed.", "Service 的地址已变更。"),
-        EventKind::QuarantineFreed => Text::new("The quarantined data {} was deleted.", "已删除隔离数据 {}。"),
-        EventKind::ClusterStarted => Text::new("The initial members were started: {}.", "已启动首批成员：{}。"),
-        EventKind::ClusterFormed => Text::new("The cluster has formed with ID {}.", "集群已形成，ID 为 {}。"),
-        EventKind::LeaderMoved => Text::new("Leadership was transferred: {}.", "已移交 Leader：{}。"),
-        EventKind::LeaderChanged => Text::new("{member} is the new leader ({}).", "Leader 变更为 {member}：{}。"),
+        EventKind::AddressChanged => text!("The address of a Service changed.", "Service 的地址已变更。"),
+        EventKind::QuarantineFreed => text!("The quarantined data {about} was deleted.", "已删除隔离数据 {about}。"),
+        EventKind::ClusterStarted => text!("The initial members were started: {about}.", "已启动首批成员：{about}。"),
+        EventKind::ClusterFormed => text!("The cluster has formed with ID {about}.", "集群已形成，ID 为 {about}。"),
+        EventKind::LeaderMoved => text!("Leadership was transferred: {about}.", "已移交 Leader：{about}。"),
+        EventKind::LeaderChanged => text!("{member} is the new leader ({about}).", "Leader 变更为 {member}：{about}。"),
         EventKind::HighLatency if event.since.is_some() => {
-            Text::new("Latency was high from {since} until this time.", "自 {since} 起至此时，延迟一直偏高。")
+            text!("Latency was high from {since} until this time.", "自 {since} 起至此时，延迟一直偏高。")
         }
-        EventKind::HighLatency => Text::new("Latency has been high since this time.", "自此时起，延迟持续偏高。"),
+        EventKind::HighLatency => text!("Latency has been high since this time.", "自此时起，延迟持续偏高。"),
         EventKind::EndpointChanged if detail.is_empty() => {
-            Text::new("The endpoint stopped routing connections to members.", "访问地址不再转发连接。")
+            text!("The endpoint stopped routing connections to members.", "访问地址不再转发连接。")
         }
         EventKind::EndpointChanged => {
-            Text::new("The endpoint now routes connections to {}.", "访问地址将连接转发到 {}。")
+            text!("The endpoint now routes connections to {about}.", "访问地址将连接转发到 {about}。")
         }
-        EventKind::ConnectionsEnded => Text::new(
+        EventKind::ConnectionsEnded => text!(
             "Existing connections were closed because a certificate was revoked or other access was narrowed. Clients will reconnect.",
             "因吊销证书或收回其他权限，已断开此前建立的连接，客户端会重新连接。",
         ),
-        EventKind::VersionInstalled => Text::new("Installed etcd {}.", "已安装 etcd {}。"),
+        EventKind::VersionInstalled => text!("Installed etcd {about}.", "已安装 etcd {about}。"),
         EventKind::MonitoringStarted => {
-            Text::new("Metrics are now collected from all members.", "已开始读取各成员的监控指标。")
+            text!("Metrics are now collected from all members.", "已开始读取各成员的监控指标。")
         }
         EventKind::AuthChanged => match AuthChange::named(detail) {
-            Some(AuthChange::On) => Text::new("Authentication was turned on.", "已开启认证。"),
-            Some(AuthChange::Off) => Text::new("Authentication was turned off.", "已关闭认证。"),
-            _ => Text::new("The root password was changed.", "已修改 root 的密码。"),
+            Some(AuthChange::On) => text!("Authentication was turned on.", "已开启认证。"),
+            Some(AuthChange::Off) => text!("Authentication was turned off.", "已关闭认证。"),
+            _ => text!("The root password was changed.", "已修改 root 的密码。"),
         },
-        EventKind::CertificatesIssued => Text::new("Certificates were issued.", "已签发证书。"),
+        EventKind::CertificatesIssued => text!("Certificates were issued.", "已签发证书。"),
         EventKind::CertificatesDelivered => {
-            Text::new("New certificates were deployed to these members: {}.", "成员 {} 已更换证书。")
+            text!("New certificates were deployed to these members: {about}.", "成员 {about} 已更换证书。")
         }
         EventKind::AuthorityChanged => match AuthorityStep::named(detail) {
-            Some(AuthorityStep::Introduced) => Text::new(
+            Some(AuthorityStep::Introduced) => text!(
                 "A new CA certificate was added. All members will be set up to trust it.",
                 "已加入新的 CA 证书，各成员将信任它。",
             ),
-            Some(AuthorityStep::PeersIntroduced) => Text::new(
+            Some(AuthorityStep::PeersIntroduced) => text!(
                 "A separate CA was created for peer traffic, so that a client cannot impersonate a member. Each member \
                  will be restarted twice.",
                 "将为成员之间的通信启用独立的 CA，客户端证书不能再冒充成员。每个成员会重启两次。",
             ),
-            Some(AuthorityStep::Overlap) => Text::new(
+            Some(AuthorityStep::Overlap) => text!(
                 "The new CA is now active, and the old credentials are still valid. Give clients the new ones, and \
                  restart clients that load credentials only at startup.",
                 "新 CA 已启用，旧凭证仍然有效。请向客户端分发新凭证，并重启只在启动时读取凭证的客户端。",
             ),
             Some(AuthorityStep::Withdrawn) => {
-                Text::new("The old CA no longer issues certificates.", "旧 CA 已停止签发。")
+                text!("The old CA no longer issues certificates.", "旧 CA 已停止签发。")
             }
-            _ => Text::new("An old client CA or peer CA was removed.", "旧的客户端 CA 或 peer CA 已移除。"),
+            _ => text!("An old client CA or peer CA was removed.", "旧的客户端 CA 或 peer CA 已移除。"),
         },
-        EventKind::Compacted => Text::new("History was compacted to free space.", "已压缩历史版本以释放空间。"),
-        EventKind::Defragmented => Text::new("{member} was defragmented.", "已对 {member} 整理碎片。"),
-        EventKind::UpkeepStopped => Text::new(
+        EventKind::Compacted => text!("History was compacted to free space.", "已压缩历史版本以释放空间。"),
+        EventKind::Defragmented => text!("{member} was defragmented.", "已对 {member} 整理碎片。"),
+        EventKind::UpkeepStopped => text!(
             "The automatic defragmentation stopped until the next maintenance window.",
             "自动碎片整理已中止，将在下一个维护时段重试。",
         ),
-        EventKind::AlarmDisarmed => Text::new("The {} alarm was disarmed.", "已解除告警 {}。"),
-        EventKind::BackupTaken => Text::new("The snapshot {} was saved.", "快照 {} 已保存。"),
-        EventKind::BackupFailed => Text::new("The snapshot {} could not be taken.", "快照 {} 创建失败。"),
-        EventKind::BackupKept => Text::new("The snapshot {} could not be deleted.", "快照 {} 删除失败。"),
-        EventKind::BackupMissing => Text::new("The snapshot {} is missing from the storage.", "存储中找不到快照 {}。"),
-        EventKind::BackupFound => Text::new("The snapshot {} was found again.", "已重新找到快照 {}。"),
-        EventKind::BackupsThinned => Text::new(
-            "The policy {} is deleting snapshots early to make room for a new one.",
-            "策略 {} 正在提前删除部分快照，以便为新快照腾出空间。",
+        EventKind::AlarmDisarmed => text!("The {about} alarm was disarmed.", "已解除告警 {about}。"),
+        EventKind::BackupTaken => text!("The snapshot {about} was saved.", "快照 {about} 已保存。"),
+        EventKind::BackupFailed => text!("The snapshot {about} could not be taken.", "快照 {about} 创建失败。"),
+        EventKind::BackupKept => text!("The snapshot {about} could not be deleted.", "快照 {about} 删除失败。"),
+        EventKind::BackupMissing => {
+            text!("The snapshot {about} is missing from the storage.", "存储中找不到快照 {about}。")
+        }
+        EventKind::BackupFound => text!("The snapshot {about} was found again.", "已重新找到快照 {about}。"),
+        EventKind::BackupsThinned => text!(
+            "The policy {about} is deleting snapshots early to make room for a new one.",
+            "策略 {about} 正在提前删除部分快照，以便为新快照腾出空间。",
         ),
-        EventKind::BackupRemoved => Text::new("The snapshot {} was deleted.", "快照 {} 已删除。"),
-        EventKind::KeysDropped => Text::new("The number of keys fell sharply.", "键的数量骤减。"),
-        EventKind::DrillPassed => Text::new("The snapshot {} passed its restore test.", "快照 {} 已通过恢复测试。"),
-        EventKind::DrillFailed => Text::new("The snapshot {} failed its restore test.", "快照 {} 未通过恢复测试。"),
+        EventKind::BackupRemoved => text!("The snapshot {about} was deleted.", "快照 {about} 已删除。"),
+        EventKind::KeysDropped => text!("The number of keys fell sharply.", "键的数量骤减。"),
+        EventKind::DrillPassed => {
+            text!("The snapshot {about} passed its restore test.", "快照 {about} 已通过恢复测试。")
+        }
+        EventKind::DrillFailed => {
+            text!("The snapshot {about} failed its restore test.", "快照 {about} 未通过恢复测试。")
+        }
         EventKind::Recovery => match RecoveryStep::named(detail) {
-            Some(RecoveryStep::Begun) => Text::new(
+            Some(RecoveryStep::Begun) => text!(
                 "Forced recovery started. The cluster will restart from the data of {member}.",
                 "强制恢复已开始，集群将以 {member} 的数据重新启动。",
             ),
             Some(RecoveryStep::FromArchive) => {
-                Text::new("The automatic recovery is restoring the archive.", "自动恢复正在从归档恢复数据。")
+                text!("The automatic recovery is restoring the archive.", "自动恢复正在从归档恢复数据。")
             }
             Some(RecoveryStep::Quarantined) => {
-                Text::new("The data of the other members was quarantined.", "已隔离其他成员的数据。")
+                text!("The data of the other members was quarantined.", "已隔离其他成员的数据。")
             }
             Some(RecoveryStep::Forced) => {
-                Text::new("{member} was started as a single-member cluster.", "已以单成员集群启动 {member}。")
+                text!("{member} was started as a single-member cluster.", "已以单成员集群启动 {member}。")
             }
-            Some(RecoveryStep::Done) => Text::new(
+            Some(RecoveryStep::Done) => text!(
                 "The cluster has recovered. The other members will rejoin as new members.",
                 "集群已恢复，其他成员将重新加入。",
             ),
-            _ => Text::new("The recovery stopped without forcing a new cluster.", "恢复已结束，未强制创建新集群。"),
+            _ => text!("The recovery stopped without forcing a new cluster.", "恢复已结束，未强制创建新集群。"),
         },
         EventKind::Restore => match RestoreStep::named(detail) {
-            Some(RestoreStep::Begun) => Text::new(
-                "The restore started. Clients cannot connect until it finishes.",
-                "恢复开始，访问地址已关闭。",
-            ),
-            Some(RestoreStep::ReplacedKept) => Text::new(
+            Some(RestoreStep::Begun) => {
+                text!("The restore started. Clients cannot connect until it finishes.", "恢复开始，访问地址已关闭。",)
+            }
+            Some(RestoreStep::ReplacedKept) => text!(
                 "The data to be replaced was backed up, if a backup was possible.",
                 "已备份将被替换的数据（如可备份）。",
             ),
             Some(RestoreStep::Data) => {
-                Text::new("The members' data was restored from the snapshot.", "成员的数据已由快照生成。")
+                text!("The members' data was restored from the snapshot.", "成员的数据已由快照生成。")
             }
-            _ => Text::new("The restored data was verified against the snapshot.", "已核对数据与快照一致。"),
+            _ => text!("The restored data was verified against the snapshot.", "已核对数据与快照一致。"),
         },
     }
 }
