@@ -25,6 +25,7 @@ mod requests;
 mod restore;
 mod schema;
 mod status;
+mod subject;
 mod takeover;
 mod worker;
 

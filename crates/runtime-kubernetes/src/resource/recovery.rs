@@ -14,6 +14,7 @@ use super::{
     Error,
     schema::{NewestData, PointInTime, RecoveryStatus},
     status::{NoteCondition, PREDECESSOR_RESTORED, RESTORE_APPLIED},
+    subject::Subject,
 };
 
 pub const STATE_SERVING: &str = "serving";
@@ -126,7 +127,7 @@ pub fn latest_point_in_time_value(recovery: &Recovery) -> &'static str {
 ///
 /// The store counts each restore in the transaction that accepts it, so a token is used at most once. The token also
 /// changes when the cluster is replaced, and when an outage starts or ends. A request that was refused therefore cannot
-/// run in a later outage.
+/// run in a later outage. Users keep tokens in Git, so the format must not change.
 pub fn restore_token(instance: &Instance, status: &Status) -> String {
     let is_outage = |kind| matches!(kind, ConditionKind::Quorum | ConditionKind::HistoryKept);
     let outage = status.conditions.iter().filter(|one| !one.holds && is_outage(one.kind)).map(|one| one.since).min();
@@ -150,12 +151,8 @@ pub fn restore_note(token: &str, reason: &'static str, text: &str) -> NoteCondit
         kind: RESTORE_APPLIED,
         holds: reason == REASON_RESTORED,
         reason,
-        message: format!("{} {text}", restore_message_prefix(token)),
+        message: Subject::of_restore(token).message(text),
     }
-}
-
-pub fn restore_message_prefix(token: &str) -> String {
-    format!("`spec.restore` ({token})")
 }
 
 /// The condition for a token that does not start a restore now. `was_restored` comes from the resource's own status,

@@ -17,6 +17,7 @@ use super::{
     requests::{Request, RestoreSource},
     schema::{BackupPhase, Bootstrap, EtcdBackup, PointInTime, Restore},
     status::{NoteCondition, RESTORE_APPLIED},
+    subject::Subject,
 };
 
 /// The delay before a refused request for a point in time or an archive is repeated. These requests use the backup
@@ -182,9 +183,8 @@ impl<'a> Reconciler<'a> {
         let token = &wanted.token;
         let known = self.resource.status.conditions.iter().find(|one| one.type_ == RESTORE_APPLIED);
         // A store that was recovered from an older copy has forgotten the restore, but the resource has not.
-        let was_restored = known.is_some_and(|one| {
-            one.reason == REASON_RESTORED && one.message.starts_with(&recovery::restore_message_prefix(token))
-        });
+        let was_restored = known
+            .is_some_and(|one| one.reason == REASON_RESTORED && Subject::of_restore(token).is_subject_of(&one.message));
         if was_restored || *token != recovery::restore_token(instance, status) {
             return Outcome::NotRequested(recovery::inactive_token_note(instance, status, token, was_restored));
         }

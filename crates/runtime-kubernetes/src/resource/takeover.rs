@@ -9,6 +9,7 @@ use super::{
     requests,
     schema::Bootstrap,
     status::{BOOTSTRAP_APPLIED, NAME_UNIQUE, NETWORK_APPLIED, NoteCondition},
+    subject::Subject,
 };
 
 impl<'a> Reconciler<'a> {
@@ -84,16 +85,11 @@ impl<'a> Reconciler<'a> {
     }
 
     fn bootstrap_note(self, instance: &Instance, bootstrap: &Bootstrap) -> NoteCondition {
-        let point = bootstrap.point_in_time.clone().unwrap_or_default();
-        let (latest, revision) = (point.latest.then(|| "latest".to_owned()), point.revision.map(|one| one.to_string()));
-        let Bootstrap { backup, instance: name, instance_id, snapshot, .. } = bootstrap;
-        let parts = [backup, name, instance_id, snapshot, &point.timeline, &latest, &point.time, &revision];
-        let parts: Vec<&str> = parts.into_iter().filter_map(Option::as_deref).collect();
-        let subject = format!("`spec.bootstrap` ({})", parts.join("/"));
+        let subject = Subject::of_bootstrap(bootstrap);
         let has_data = || !advice::never_started(&self.round.api.progress(instance, self.round.now()).status);
         // The first result is kept, because a takeover can be detected only once and the source may be deleted later.
         let holds = match self.resource.status.conditions.iter().find(|one| one.type_ == BOOTSTRAP_APPLIED) {
-            Some(known) if known.message.starts_with(&subject) => known.status == "True",
+            Some(known) if subject.is_subject_of(&known.message) => known.status == "True",
             _ if self.is_new_resource() && has_data() => false,
             known => self.is_restored_from(instance, bootstrap).unwrap_or(known.is_none()),
         };
@@ -103,18 +99,18 @@ impl<'a> Reconciler<'a> {
                 Some(moment) => format!(" Its data is that of {} at {}.", restore.source, moment.time),
                 None => format!(" Its data is the snapshot {} of {}.", restore.snapshot, restore.source),
             });
-            let conditions =
-                backup.iter().filter_map(|name| self.find_backup(name)).flat_map(|one| &one.status.conditions);
+            let backups = bootstrap.backup.iter().filter_map(|name| self.find_backup(name));
+            let conditions = backups.flat_map(|one| &one.status.conditions);
             let reuse = conditions.filter(|one| one.type_ == NAME_UNIQUE).map(|one| format!(" {}", one.message));
             let details: String = data.into_iter().chain(reuse).collect();
-            let message = format!("{subject} is the source of the instance.{details}");
+            let message = subject.message(&format!("is the source of the instance.{details}"));
             return NoteCondition { kind: BOOTSTRAP_APPLIED, holds, reason: "Bootstrapped", message };
         }
-        let message = format!(
-            "{subject} is ignored, because the instance {} already existed and keeps its data. Remove the field, or apply a \
+        let message = subject.message(&format!(
+            "is ignored, because the instance {} already existed and keeps its data. Remove the field, or apply a \
              resource with another name to start from that source. `spec.restore` restores this instance's own backups.",
             instance.id
-        );
+        ));
         NoteCondition { kind: BOOTSTRAP_APPLIED, holds, reason: "BootstrapIgnored", message }
     }
 }

@@ -81,7 +81,9 @@ fn a_token_ends_with_a_restore_an_outage_or_its_cluster() {
         restore_token(&new, &outage(200)),
         restore_token(&new, &Status { cluster_id: Some(8), ..Status::default() }),
     ];
-    assert_eq!(std::collections::BTreeSet::from_iter(&tokens).len(), tokens.len());
+    // Users keep tokens in Git, so these values must never change.
+    let stored = ["1-00000007", "2-00000007", "1-00000063", "1-000000cf", "1-00000008"];
+    assert_eq!(tokens, stored.map(|rest| format!("etcd-abcd1234-{rest}")));
 }
 
 #[test]
