@@ -42,6 +42,10 @@ pub fn failure(error: &Error, language: Language, request_id: &str) -> Vec<u8> {
     if !steps.is_empty() {
         shown["NextSteps"] = json!(steps);
     }
+    let spans = error.spans(language);
+    if !spans.is_empty() {
+        shown["Spans"] = json!(spans);
+    }
     json!({ "Response": { "Error": shown, "RequestId": request_id } }).to_string().into_bytes()
 }
 
@@ -56,6 +60,17 @@ mod tests {
 
     fn text(body: Vec<u8>) -> String {
         String::from_utf8(body).unwrap()
+    }
+
+    #[test]
+    fn a_failure_locates_its_parameters_and_numbers_in_characters() {
+        let body = failure(&Error::wrong_value(7, "SubnetIds.0"), Language::Zh, "r");
+        let body: serde_json::Value = serde_json::from_slice(&body).unwrap();
+        let expected = serde_json::json!([
+            { "Kind": "parameter", "Start": 4, "End": 15, "Value": "SubnetIds.0" },
+            { "Kind": "number", "Start": 21, "End": 24, "Value": "7" },
+        ]);
+        assert_eq!(body["Response"]["Error"]["Spans"], expected);
     }
 
     #[test]

@@ -2,7 +2,11 @@
 
 use std::fmt::Display;
 
-use crate::{ActionInfo, Code, Language, Text, structures::EtcdNextStep, text};
+use crate::{
+    ActionInfo, Code, Language, Text, parameter_name,
+    structures::{EtcdNextStep, EtcdTextSpan},
+    text,
+};
 
 /// Makes an [`Error`] from a variant of [`Code`] and the arguments of [`text!`](cetcd_text::text).
 ///
@@ -49,6 +53,13 @@ fn sanitize_path(path: impl Display) -> String {
 
 fn sanitize_and_truncate(text: impl Display, characters: usize) -> String {
     text.to_string().chars().filter(|c| !c.is_control()).take(characters).collect()
+}
+
+/// The flag that a message gives for a parameter, if its parentheses begin at the byte `start`.
+fn flag_in_parentheses(text: &str, start: usize, language: Language) -> Option<EtcdTextSpan> {
+    let (open, close) = language.select(Text::new((" (`", "`)"), ("（`", "`）")));
+    let (flag, rest) = text[start..].strip_prefix(open)?.split_once(close)?;
+    flag.starts_with("--").then(|| EtcdTextSpan::new(EtcdTextSpan::FLAG, text, start..text.len() - rest.len(), flag))
 }
 
 impl Error {
@@ -105,6 +116,26 @@ impl Error {
     /// The steps that the text suggests.
     pub fn next_steps(&self, language: Language) -> impl Iterator<Item = &EtcdNextStep> {
         self.steps.iter().map(move |step| language.select(step.as_ref()))
+    }
+
+    /// The parameters and numbers that the text quotes. In every message, they are inline code.
+    pub fn spans(&self, language: Language) -> Vec<EtcdTextSpan> {
+        let text = self.message(language);
+        let backticks: Vec<usize> = text.match_indices('`').map(|(at, _)| at).collect();
+
+        let mut spans = Vec::new();
+        for pair in backticks.chunks_exact(2) {
+            let (open, close) = (pair[0], pair[1]);
+            let code = &text[open + 1..close];
+            if parameter_name(code).is_some() {
+                spans.push(EtcdTextSpan::new(EtcdTextSpan::PARAMETER, text, open + 1..close, code));
+                spans.extend(flag_in_parentheses(text, close + 1, language));
+            } else if code.parse::<u64>().is_ok() {
+                let end = close + 1;
+                spans.push(EtcdTextSpan::new(EtcdTextSpan::NUMBER, text, open..end, code));
+            }
+        }
+        spans
     }
 
     /// Whether the same request may succeed later without anyone changing anything.

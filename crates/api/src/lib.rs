@@ -45,7 +45,7 @@ pub use format::Format;
 pub use info::{Action, ActionInfo, DRY_RUN, FieldInfo, REQUEST_ID, StructInfo, Structure, Usage, Wire, WireType};
 pub use record::{Field, Record, RequestOf};
 pub use redact::{contains_key_names, redacted};
-pub use registry::{actions, find, structures};
+pub use registry::{actions, find, parameter_name, structures};
 pub use schema::{combined_schema, schema};
 pub use states::{Case, State, States};
 

@@ -1,6 +1,6 @@
 //! The only list of actions, and lookups in it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::LazyLock;
 
 use crate::{Action, ActionInfo, FieldInfo, Product, StructInfo, info::DRY_RUN};
@@ -230,6 +230,23 @@ pub fn actions() -> &'static [&'static ActionInfo] {
 /// The action with this name or alias. The match is case-sensitive, as in Tencent Cloud.
 pub fn find(name: &str) -> Option<&'static ActionInfo> {
     ACTIONS.iter().find(|action| action.name == name || action.aliases.contains(&name)).copied()
+}
+
+/// The name of each parameter of any action, at any depth.
+static PARAMETER_NAMES: LazyLock<HashSet<&str>> = LazyLock::new(|| {
+    let mut names = HashSet::new();
+    let mut fields: Vec<&FieldInfo> = ACTIONS.iter().flat_map(|action| action.parameters()).collect();
+    while let Some(field) = fields.pop() {
+        names.insert(field.name);
+        fields.extend(field.nested.iter().flat_map(|nested| nested.fields));
+    }
+    names
+});
+
+/// The name of the parameter at `path`, such as `SubnetIds` for `NewInstance.SubnetIds.0`, if an action declares it.
+pub fn parameter_name(path: &str) -> Option<&'static str> {
+    let name = path.rsplit('.').find(|part| part.parse::<usize>().is_err())?;
+    PARAMETER_NAMES.get(name).copied()
 }
 
 /// Every structure that an action of `product` uses, by name.

@@ -245,6 +245,7 @@ pub fn not_found(message: String, request_id: &str) -> anyhow::Error {
         code: "ResourceNotFound".to_owned(),
         message,
         steps: Vec::new(),
+        spans: Vec::new(),
         request_id: request_id.to_owned(),
     }
     .into()

@@ -61,7 +61,14 @@ pub struct Rare;
 #[derive(Debug, Clone, Copy)]
 pub struct CalledElsewhere(pub &'static [&'static str]);
 
+/// The API parameters that this argument sets, by name or by path. A refusal that names one shows the argument instead.
+///
+/// An argument whose ID is its parameter's name in snake case needs no declaration.
+#[derive(Debug, Clone, Copy)]
+pub struct Parameters(pub &'static [&'static str]);
+
 impl ArgExt for CalledElsewhere {}
+impl ArgExt for Parameters {}
 impl ArgExt for InstanceName {}
 impl ArgExt for Rare {}
 

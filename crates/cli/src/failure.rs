@@ -79,7 +79,8 @@ mod tests {
     fn only_faults_of_the_server_keep_their_code_and_request() {
         let shown = |code: &str| {
             let (message, request_id) = ("No.".to_owned(), "1".to_owned());
-            let refusal = Error::Refused { code: code.to_owned(), message, steps: Vec::new(), request_id };
+            let refusal =
+                Error::Refused { code: code.to_owned(), message, steps: Vec::new(), spans: Vec::new(), request_id };
             message_without_code(&anyhow::Error::from(refusal).context("failed"))
         };
         assert_eq!(shown("InvalidParameterValue"), "failed: No.");

@@ -39,6 +39,7 @@ mod recovery;
 mod refusal;
 mod signals;
 mod similar;
+mod spans;
 mod steps;
 mod titles;
 mod value_display;

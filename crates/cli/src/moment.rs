@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, tz::TimeZone};
 
 use super::{
     client::{Client, unless_refused},
-    declaration::{CalledElsewhere, Rare},
+    declaration::{CalledElsewhere, Parameters, Rare},
     output::{Ui, inform},
     waiting::{Poll, WaitLimit, poll_until},
 };
@@ -28,7 +28,7 @@ const NOW: &str = "now";
 pub struct Moment {
     /// `latest` for the newest data. With the archive, also a time: 2026-11-29T20:15:00Z, 10m (ago) or now
     #[arg(long, value_name = "TIME")]
-    #[arg(add = CalledElsewhere(&["to", "time", "latest"]))]
+    #[arg(add = CalledElsewhere(&["to", "time", "latest"]), add = Parameters(&["PointInTime", "PointInTime.Time"]))]
     at: Option<String>,
     /// Restore the archive up to this revision
     #[arg(long)]

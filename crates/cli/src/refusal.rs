@@ -1,142 +1,89 @@
 //! Rewrites the API's refusals to name the command's flags instead of the API's parameters.
 
-use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
+use std::ffi::OsStr;
+
+use cetcd_api::{Language, parameter_name, structures::EtcdTextSpan};
+use clap::Arg;
 
 use super::{
-    Arguments, Global,
     client::Error,
-    declaration::{Invocation, Refusals},
+    declaration::{Invocation, Parameters, Refusals},
     duration,
-    steps::replace_steps_with_commands,
+    spans::{self, Replacement},
+    steps,
 };
 
-/// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The
-/// first one that was typed is used, or else the first that the command has.
-const PARAMETER_ARGUMENTS: &[(&str, &[&str])] = &[
-    ("AccessKeyId", &["secret_id"]),
-    ("AccountIds", &["accounts"]),
-    ("ActionName", &["action"]),
-    ("AllowedNetworks", &["allow"]),
-    ("AutoCompactionRetention", &["keep_history"]),
-    ("BackupInterval", &["interval"]),
-    ("CommonName", &["user"]),
-    ("CosBucketName", &["bucket"]),
-    ("CustomIPs", &["custom_ips"]),
-    ("DataRetention", &["retention"]),
-    ("DurationSeconds", &["duration"]),
-    ("EtcdVersion", &["version"]),
-    ("FromSnapshotName", &["from"]),
-    ("GrafanaUserName", &["grafana_user"]),
-    ("GroupName", &["name"]),
-    ("MaintenanceWindow", &["window"]),
-    ("MaxBackupCount", &["keep"]),
-    ("Mem", &["memory"]),
-    ("NewInstance", &["new"]),
-    ("NewInstance.Name", &["new"]),
-    ("NewInstance.Region", &["into_region"]),
-    ("OverlapSeconds", &["overlap"]),
-    ("PeerAllowedCidrs", &["peer_allow"]),
-    ("PeerCredentials", &["peer_ca"]),
-    ("PeerCredentials.Ca", &["peer_ca"]),
-    ("PeerCredentials.Certificate", &["peer_cert"]),
-    ("Period", &["months"]),
-    ("PodSettings", &["pod_settings", "pods"]),
-    ("PointInTime", &["at"]),
-    ("PointInTime.Time", &["at"]),
-    ("PolicyName", &["name"]),
-    ("PrometheusCreationParam", &["new"]),
-    ("ProveEvery", &["test_every"]),
-    ("ResourceId", &["resource"]),
-    ("RoleArn", &["arn"]),
-    ("RoleName", &["name", "role"]),
-    ("RoleSessionName", &["session"]),
-    ("Rows", &["top"]),
-    ("Seconds", &["time", "since"]),
-    ("SerialNumber", &["serial"]),
-    ("ServiceSubnetId", &["service_subnet", "subnets"]),
-    ("SilenceId", &["silence"]),
-    ("SinceSnapshotName", &["since"]),
-    ("SnapshotName", &["name", "snapshot"]),
-    ("SnapshotPolicyName", &["name"]),
-    ("SortBy", &["sort"]),
-    ("SourceIp", &["from"]),
-    ("SubnetIds", &["subnets"]),
-    ("TaskID", &["task"]),
-    ("ToSnapshotName", &["to"]),
-    ("VpcId", &["vpc"]),
-];
-
-/// If `error` is a refusal, replaces the parameters in its message with the arguments of the command.
+/// If `error` is a refusal, replaces the parameters and steps in its message with arguments and commands.
 pub fn rewrite_error_with_flags(error: &mut anyhow::Error, invoked: &Invocation<'_>) {
-    if let Some(Error::Refused { message, steps, .. }) = error.downcast_mut() {
+    if let Some(Error::Refused { message, steps, spans, .. }) = error.downcast_mut() {
+        let mut replacements = flags(spans, invoked);
         if invoked.declared() != Some(&Refusals::Raw) {
-            *message = replace_steps_with_commands(message, steps, invoked.instance());
+            replacements.extend(steps::commands(steps, invoked.instance()));
         }
-        *message = replace_parameter_names(message, invoked);
+        *message = spans::replace(message, replacements);
     } else if let Some(invalid) = error.downcast_ref::<cetcd_api::Error>().filter(|_| error.source().is_none()) {
-        let message = replace_parameter_names(invalid.message(cetcd_api::Language::En), invoked);
+        let spans = invalid.spans(Language::En);
+        let message = spans::replace(invalid.message(Language::En), flags(&spans, invoked));
         *error = anyhow::Error::msg(message);
     }
 }
 
-/// Replaces the parameters in a refusal that a command reports itself, and does not fail with.
-pub fn rewrite_message_with_flags(global: &Global, message: &str) -> String {
-    replace_parameter_names(message, &Invocation::new(&Arguments::command(), &global.matches))
-}
-
-/// Replaces the names of parameters, which the API puts in backticks in both languages.
-fn replace_parameter_names(message: &str, invoked: &Invocation<'_>) -> String {
+/// The replacements that show parameters and durations as the user typed them.
+fn flags<'a>(spans: &'a [EtcdTextSpan], invoked: &Invocation<'_>) -> Vec<Replacement<'a>> {
     if invoked.declared::<Refusals>().is_some() {
-        return message.to_owned();
+        return Vec::new();
     }
 
-    let (command, matches) = (invoked.command(), invoked.matches);
-    let part = |(index, text): (usize, &str)| {
-        let argument = if index % 2 == 1 { argument_for(text, command, matches) } else { None };
-        argument.map_or_else(|| text.to_owned(), argument_label)
-    };
-    let reworded = message.split('`').enumerate().map(part).collect::<Vec<_>>().join("`");
-    let typed = command.get_arguments().filter_map(|argument| matches.get_raw(argument.get_id().as_str()));
-    let reworded = typed.flatten().filter_map(|value| value.to_str()).fold(reworded, show_duration);
-    // Some messages already give the flag after the parameter.
-    command.get_arguments().map(argument_label).fold(reworded, |text, flag| {
-        let once = format!("`{flag}`");
-        text.replace(&format!("{once} ({once})"), &once).replace(&format!("{once}（{once}）"), &once)
-    })
+    let mut replacements: Vec<Replacement<'a>> = Vec::new();
+    for span in spans {
+        let words = match span.kind.as_str() {
+            EtcdTextSpan::PARAMETER => argument_for(&span.value, invoked).map(argument_label),
+            EtcdTextSpan::NUMBER => typed_values(invoked).find_map(|typed| show_duration(&span.value, typed)),
+            // The flag is redundant if its parameter has just become that flag.
+            EtcdTextSpan::FLAG => replacements.last().filter(|(_, label)| *label == span.value).map(|_| String::new()),
+            _ => None,
+        };
+        replacements.extend(words.map(|words| (span, words)));
+    }
+    replacements
 }
 
-/// The API repeats a duration as a bare number. Shows it as it was `typed`, and gives the number its unit.
-fn show_duration(message: String, typed: &str) -> String {
+fn typed_values<'a>(invoked: &Invocation<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
+    let matches = invoked.matches;
+    let values =
+        invoked.command().get_arguments().filter_map(move |argument| matches.get_raw(argument.get_id().as_str()));
+    values.flatten().filter_map(OsStr::to_str)
+}
+
+/// The API repeats a duration as a bare `number`. Shows it as it was `typed`, and gives the number its unit.
+fn show_duration(number: &str, typed: &str) -> Option<String> {
     if typed.trim().parse::<u64>().is_ok() {
-        return message;
+        return None;
     }
     let counts = [(duration::seconds(typed), "s"), (duration::millis(typed), "ms")];
-    counts.into_iter().fold(message, |message, (count, unit)| match count {
-        Ok(count) => message.replace(&format!("`{count}`"), &format!("`{typed}` ({count} {unit})")),
-        Err(_) => message,
-    })
+    let (_, unit) = counts.iter().find(|(count, _)| count.as_ref().is_ok_and(|count| count.to_string() == number))?;
+    Some(format!("`{typed}` ({number} {unit})"))
 }
 
-/// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`.
-fn argument_for<'a>(path: &str, command: &'a Command, matches: &ArgMatches) -> Option<&'a Arg> {
-    // Values are in backticks too, so skip any text that the user gave as a value.
-    let values = command.get_arguments().filter_map(|argument| matches.get_raw(argument.get_id().as_str()));
-    if values.flatten().any(|value| value == path) {
+/// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`. Prefers one that was typed.
+fn argument_for<'a>(path: &str, invoked: &Invocation<'a>) -> Option<&'a Arg> {
+    // A message may quote a value that is spelled like a parameter.
+    if typed_values(invoked).any(|value| value == path) {
         return None;
     }
-    let name = path.rsplit('.').find(|part| part.parse::<usize>().is_err())?;
-    if !name.starts_with(|letter: char| letter.is_ascii_uppercase()) {
-        return None;
-    }
-    let find = |id: &str| command.get_arguments().find(|argument| argument.get_id() == id);
-    let listed = |parameter: &str| PARAMETER_ARGUMENTS.iter().find(|(known, _)| *known == parameter);
-    let is_typed = |argument: &Arg| matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine);
-    let argument = match listed(path).or_else(|| listed(name)) {
-        Some((_, ids)) => ids.iter().copied().filter_map(find).min_by_key(|argument| !is_typed(argument)),
-        None => find(&snake_case(name)),
-    }?;
+
+    let name = parameter_name(path)?;
+    let arguments = || invoked.command().get_arguments();
+    let is_typed = |argument: &Arg| invoked.is_on_command_line(argument.get_id().as_str());
+    let declaring = |parameter: &str| {
+        let declares = |argument: &&Arg| argument.get::<Parameters>().is_some_and(|all| all.0.contains(&parameter));
+        arguments().filter(declares).min_by_key(|argument| !is_typed(argument))
+    };
+    let with_id = |id: &str| arguments().find(|argument| argument.get_id() == id);
+    let argument = declaring(path).or_else(|| declaring(name)).or_else(|| with_id(&snake_case(name)))?;
+
     // Beside `--json`, a parameter whose flag was not typed may come from the JSON.
-    (is_typed(argument) || !find("json").is_some_and(is_typed)).then_some(argument)
+    (is_typed(argument) || !with_id("json").is_some_and(is_typed)).then_some(argument)
 }
 
 fn snake_case(name: &str) -> String {
@@ -157,11 +104,16 @@ fn argument_label(argument: &Arg) -> String {
 
 #[cfg(test)]
 mod tests {
+    use cetcd_api::{Code, Text};
+
     use super::*;
     use crate::{declaration, help};
 
     fn reworded(line: &str, message: &str) -> String {
-        declaration::invoke(line, |invoked| replace_parameter_names(message, invoked))
+        let refusal = cetcd_api::Error::new(Code::InvalidParameter, Text::new(message, message));
+        let mut error = anyhow::Error::from(refusal);
+        declaration::invoke(line, |invoked| rewrite_error_with_flags(&mut error, invoked));
+        error.to_string()
     }
 
     #[test]
@@ -174,6 +126,7 @@ mod tests {
             ("cetcd snapshot restore a b --new c", "NewInstance.Name", "--new"),
             ("cetcd restore a b --new c --vpc x", "NewInstance.VpcId", "--vpc"),
             ("cetcd backup-policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
+            ("cetcd create a --subnet x", "ServiceSubnetId", "--subnet"),
             ("cetcd create a --size 2 --json {}", "Size", "--size"),
         ] {
             assert_eq!(reworded(line, &format!("Size `{parameter}` x")), format!("Size `{argument}` x"), "{line}");
@@ -200,15 +153,28 @@ mod tests {
     }
 
     #[test]
-    fn every_listed_parameter_and_argument_exists() {
-        fn has_argument(command: &Command, id: &str) -> bool {
-            command.get_arguments().any(|argument| argument.get_id() == id)
-                || command.get_subcommands().any(|below| has_argument(below, id))
-        }
-        let (command, schema) = (help::command(), cetcd_api::combined_schema().to_string());
-        for (path, ids) in PARAMETER_ARGUMENTS {
-            assert!(path.split('.').all(|name| schema.contains(&format!("\"{name}\""))), "{path}");
-            assert!(ids.iter().all(|id| has_argument(&command, id)), "{path}: {ids:?}");
+    fn flag_after_its_parameter_is_shown_once() {
+        assert_eq!(reworded("cetcd create a", "Set `Size` (`--size`)."), "Set `--size`.");
+        assert_eq!(reworded("cetcd list", "Set `Size` (`--size`)."), "Set `Size` (`--size`).");
+    }
+
+    #[test]
+    fn parameter_becomes_a_flag_in_any_wording() {
+        let message = "the member count is even, unlike `Size`".to_owned();
+        let spans = vec![spans::locate("parameter", &message, "the member count", "Size")];
+        let refusal = Error::Refused { code: "X".into(), message, steps: Vec::new(), spans, request_id: "1".into() };
+        let mut error = anyhow::Error::from(refusal);
+        declaration::invoke("cetcd create a --size 2", |invoked| rewrite_error_with_flags(&mut error, invoked));
+        assert_eq!(error.to_string(), "X: --size is even, unlike `Size` (request 1)");
+    }
+
+    #[test]
+    fn every_declared_parameter_exists() {
+        let root = help::command();
+        for (name, command) in declaration::all_subcommands(&root) {
+            for path in command.get_arguments().filter_map(Arg::get::<Parameters>).flat_map(|all| all.0) {
+                assert!(path.split('.').all(|part| parameter_name(part).is_some()), "{name}: {path}");
+            }
         }
     }
 }

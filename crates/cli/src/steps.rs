@@ -1,12 +1,15 @@
 //! Turns the next steps that the server sends as data into commands. See `docs/design/diagnosis.md#steps-as-data`.
 
-use cetcd_api::structures::{EtcdCondition, EtcdNextStep, EtcdRestoreStep};
+use cetcd_api::structures::{EtcdCondition, EtcdNextStep, EtcdRestoreStep, EtcdTextSpan};
 use cetcd_core::{
     base::shell::quote,
     report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
 };
 
-use super::output::Ui;
+use super::{
+    output::Ui,
+    spans::{self, Replacement},
+};
 
 /// Returns `None` for a step that only a later release knows.
 pub fn read(step: &EtcdNextStep) -> Option<Suggestion> {
@@ -29,30 +32,32 @@ pub fn read_restore(step: &EtcdRestoreStep) -> RestoreStep {
     }
 }
 
-/// Returns a text of the server with its steps as commands for `instance`.
-pub fn replace_steps_with_commands(text: &str, steps: &[EtcdNextStep], instance: Option<&str>) -> String {
-    let (mut text, instance) = (text.to_owned(), quote(instance.unwrap_or("ID")));
+/// The replacements that turn the steps in a text into commands for `instance`.
+pub fn commands<'a>(steps: &'a [EtcdNextStep], instance: Option<&str>) -> Vec<Replacement<'a>> {
+    let instance = quote(instance.unwrap_or("ID"));
+    let mut replacements = Vec::new();
     for step in steps {
-        let own = match read(step) {
+        let command = match read(step) {
             Some(Suggestion::SendPassword) => "Set CETCD_ROOT_PASSWORD, or use --password-stdin".to_owned(),
             Some(known) => format!("`{}`", known.command(&instance)),
             None => continue,
         };
-        for (theirs, ours) in [(&step.remark, ""), (&step.phrase, own.as_str())] {
-            // The step follows the evidence, which may repeat any value that the user gave.
-            if let Some(at) = text.rfind(theirs.as_str()).filter(|_| !theirs.is_empty()) {
-                text.replace_range(at..at + theirs.len(), ours);
+        for span in step.spans.iter().flatten() {
+            match span.kind.as_str() {
+                EtcdTextSpan::PHRASE => replacements.push((span, command.clone())),
+                EtcdTextSpan::REMARK => replacements.push((span, String::new())),
+                _ => {}
             }
         }
     }
-    text
+    replacements
 }
 
 /// The cause of a failing condition and its advice, on two indented lines.
 pub fn cause_and_advice(ui: &Ui, condition: &EtcdCondition) -> String {
-    let advice = replace_steps_with_commands(&condition.advice, condition.next_step.as_slice(), None);
-    let cause = ui.localize_reason(&condition.reason, condition.reason_is_pause);
-    format!("  Cause: {cause}\n  Next: {}", ui.localize_times(&advice))
+    let advice = spans::replace(&condition.advice, commands(condition.next_step.as_slice(), None));
+    let cause = ui.localize_times(&condition.reason, condition.reason_spans.as_deref());
+    format!("  Cause: {cause}\n  Next: {advice}")
 }
 
 #[cfg(test)]
@@ -82,14 +87,14 @@ mod tests {
 
     #[test]
     fn only_the_phrase_of_a_known_step_becomes_a_command() {
-        let text = "The role `SetEtcdRole` does not exist. Create it with SetEtcdRole.";
-        let step =
-            |kind: &str| [EtcdNextStep { kind: kind.into(), phrase: "SetEtcdRole".into(), ..Default::default() }];
-        assert_eq!(
-            replace_steps_with_commands(text, &step("set_role"), Some("my db")),
-            "The role `SetEtcdRole` does not exist. Create it with `cetcd auth role set 'my db' NAME`."
-        );
-        assert_eq!(replace_steps_with_commands(text, &step("of_a_later_release"), None), text);
-        assert_eq!(replace_steps_with_commands(text, &[], None), text);
+        let text = "Call that action (in the API) first. It lacks that action.";
+        let shown = |kind: &str| {
+            let phrase = spans::locate("phrase", text, "that action", "");
+            let remark = spans::locate("remark", text, " (in the API)", "");
+            let steps = [EtcdNextStep { kind: kind.into(), spans: Some(vec![phrase, remark]), ..Default::default() }];
+            spans::replace(text, commands(&steps, Some("my db")))
+        };
+        assert_eq!(shown("set_role"), "Call `cetcd auth role set 'my db' NAME` first. It lacks that action.");
+        assert_eq!(shown("of_a_later_release"), text);
     }
 }

@@ -12,6 +12,8 @@ pub enum Error {
         message: String,
         /// The steps that the message suggests.
         steps: Vec<cetcd_api::structures::EtcdNextStep>,
+        /// The parameters and numbers in the message.
+        spans: Vec<cetcd_api::structures::EtcdTextSpan>,
         /// The ID of the request in the service's log.
         request_id: String,
     },

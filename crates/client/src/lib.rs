@@ -272,12 +272,16 @@ fn require_success(response: Value) -> Result<Value, Error> {
         Some(error) => Err(Error::Refused {
             code: text(&error["Code"]),
             message: text(&error["Message"]),
-            steps: (error["NextSteps"].as_array().into_iter().flatten())
-                .filter_map(|step| Some(Reply::from_json(step.clone())?.value))
-                .collect(),
+            steps: read_list(&error["NextSteps"]),
+            spans: read_list(&error["Spans"]),
             request_id: text(&response[REQUEST_ID.name]),
         }),
     }
+}
+
+/// Reads a list that may be missing, and skips items of the wrong form.
+fn read_list<T: cetcd_api::Record>(list: &Value) -> Vec<T> {
+    list.as_array().into_iter().flatten().filter_map(|item| Some(Reply::<T>::from_json(item.clone())?.value)).collect()
 }
 
 /// The parameters of a request as they are sent.

@@ -24,6 +24,7 @@ mod handlers;
 mod host_routes;
 mod member_logs;
 mod service;
+mod spans;
 mod states;
 mod steps;
 #[cfg(test)]

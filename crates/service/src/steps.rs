@@ -2,7 +2,7 @@
 
 use cetcd_api::{
     Error, Language, Text,
-    structures::{EtcdNextStep, EtcdRestoreStep},
+    structures::{EtcdNextStep, EtcdRestoreStep, EtcdTextSpan},
 };
 use cetcd_core::{
     Instance, InstanceId,
@@ -39,9 +39,15 @@ impl Service {
     }
 }
 
-/// A step for the API. `text` is the message or advice that it accompanies.
-pub(crate) fn to_api_next_step(step: &Suggestion, text: &str, language: Language) -> EtcdNextStep {
+/// A step for the API. `text` is the message or advice that it accompanies, and `phrase` names the step there.
+pub(crate) fn to_api_next_step(step: &Suggestion, text: &str, phrase: &str, language: Language) -> EtcdNextStep {
     let remark = language.select(step.api_hint());
+    let locate = |(kind, words): (&str, &str)| {
+        // The step follows the evidence, which may repeat any value that the user gave.
+        let at = text.rfind(words).filter(|_| !words.is_empty())?;
+        Some(EtcdTextSpan::new(kind, text, at..at + words.len(), ""))
+    };
+    let spans = [(EtcdTextSpan::PHRASE, phrase), (EtcdTextSpan::REMARK, remark)].into_iter().filter_map(locate);
     EtcdNextStep {
         kind: step.kind().to_owned(),
         task_id: if let Suggestion::Cancel(task) = step { Some(task.clone()) } else { None },
@@ -50,8 +56,9 @@ pub(crate) fn to_api_next_step(step: &Suggestion, text: &str, language: Language
         } else {
             None
         },
-        phrase: String::new(),
+        phrase: phrase.to_owned(),
         remark: if text.contains(remark) { remark.to_owned() } else { String::new() },
+        spans: Some(spans.collect()),
     }
 }
 
@@ -94,7 +101,7 @@ impl SuggestionExt for Error {
         let step = Text::from_fn(|language| {
             let (text, phrase) = (self.message(language), language.select(phrases));
             debug_assert!(text.contains(phrase), "{text:?} lacks {phrase:?}");
-            EtcdNextStep { phrase: phrase.to_owned(), ..to_api_next_step(&step, text, language) }
+            to_api_next_step(&step, text, phrase, language)
         });
         self.with_step(step)
     }

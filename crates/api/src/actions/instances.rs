@@ -2,7 +2,7 @@
 
 use crate::structures::{
     ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdAlarm, EtcdCaInput, EtcdCondition,
-    EtcdHealthSummary, EtcdOption, EtcdOwner, EtcdSharedHost, EtcdSurvivor, Filter,
+    EtcdHealthSummary, EtcdOption, EtcdOwner, EtcdSharedHost, EtcdSurvivor, EtcdTextSpan, Filter,
 };
 use crate::values::{ChargeType, ClientAuth};
 
@@ -332,6 +332,8 @@ action! {
             /// Describes the failure, the data that recovery would keep and the writes that may be lost. If recovery is
             /// not possible, explains why.
             "Reason" reason: String => example("writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable");
+            /// The sentences and the times in the description of the failure.
+            "ReasonSpans" reason_spans: Option<Vec<EtcdTextSpan>>;
             /// The surviving members.
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
             /// Set if the recovery restores the archive, which has the writes up to this time. No survivor is chosen then.

@@ -1,6 +1,6 @@
 //! Actions about the data that can be restored, from snapshots and from the WAL archive.
 
-use crate::structures::{EtcdArchiveSpan, EtcdRecoveryOmission, EtcdRecoveryPoint, EtcdRestoreStep};
+use crate::structures::{EtcdArchiveSpan, EtcdRecoveryOmission, EtcdRecoveryPoint, EtcdRestoreStep, EtcdTextSpan};
 
 action! {
     /// Returns everything that can be restored of an instance, its newest data, and what a restore of that data leaves out.
@@ -21,6 +21,8 @@ action! {
             "State" state: String => values(&["serving", "lost", "deleted"]), example("serving");
             /// A sentence about Newest, or about its absence.
             "Summary" summary: String => example("No usable backup yet.");
+            /// The times in Summary.
+            "SummarySpans" summary_spans: Option<Vec<EtcdTextSpan>>;
             /// The newest data that can be restored. Null if nothing can.
             "Newest" newest: Option<EtcdRecoveryPoint>;
             /// The same as Newest. RestoreEtcdSnapshot restores it with Latest, unless the cluster serves newer data.

@@ -1,6 +1,6 @@
 //! Structures for the metrics and health of an instance. All are extensions.
 
-use super::EtcdNextStep;
+use super::{EtcdNextStep, EtcdTextSpan};
 
 structure! {
     /// The time series of one metric for one member. This structure is a cetcd extension.
@@ -29,6 +29,8 @@ structure! {
         "Reason" reason: String => example("member 2 has exited");
         /// True if Reason describes a pause. It can then end with a user's note, which must not be formatted.
         "ReasonIsPause" reason_is_pause: Option<bool> => example("false");
+        /// The sentences and the times in Reason.
+        "ReasonSpans" reason_spans: Option<Vec<EtcdTextSpan>>;
         /// When the condition entered its current state, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
         /// How to fix the problem, in the language of the request. Empty if the condition is met.
@@ -67,6 +69,8 @@ structure! {
         "Reason" reason: String => example("member 2 has exited");
         /// True if Reason describes a pause. It can then end with a user's note, which must not be formatted.
         "ReasonIsPause" reason_is_pause: Option<bool> => example("false");
+        /// The sentences and the times in Reason.
+        "ReasonSpans" reason_spans: Option<Vec<EtcdTextSpan>>;
         /// When the activity started, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
     }
@@ -106,6 +110,8 @@ structure! {
         "Reason" reason: String => example("member 2 has exited");
         /// True if Reason describes a pause. It can then end with a user's note, which must not be formatted.
         "ReasonIsPause" reason_is_pause: Option<bool> => example("false");
+        /// The sentences and the times in Reason.
+        "ReasonSpans" reason_spans: Option<Vec<EtcdTextSpan>>;
         /// The command to run first. Empty if there is no problem. DescribeEtcdHealth returns the full advice.
         "NextCommand" next_command: String => example("cetcd logs etcd-abcd1234");
         /// NextCommand as data. Null if there is no problem.
@@ -175,10 +181,14 @@ structure! {
         "Level" level: String => example("warning");
         /// Description of the event, in the language of the request.
         "Message" message: String => example("etcd-abcd1234-etcd-2 is down.");
+        /// The times in Message.
+        "MessageSpans" message_spans: Option<Vec<EtcdTextSpan>>;
         /// Reason for the event. May be empty.
         "Reason" reason: String => example("member 2 has exited");
         /// True if Reason describes a pause. It can then end with a user's note, which must not be formatted.
         "ReasonIsPause" reason_is_pause: Option<bool> => example("false");
+        /// The sentences and the times in Reason.
+        "ReasonSpans" reason_spans: Option<Vec<EtcdTextSpan>>;
         /// Name of the affected member. Empty if the event concerns the whole instance.
         "Member" member: String => example("etcd-abcd1234-etcd-2");
         /// ID of the related task. Empty if there is none.

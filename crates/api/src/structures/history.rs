@@ -1,5 +1,7 @@
 //! Structures that describe the changes of keys.
 
+use super::EtcdTextSpan;
+
 structure! {
     /// Writes that probably belong together, such as those of one command. This structure is a cetcd extension.
     out EtcdChange {
@@ -54,6 +56,8 @@ structure! {
         "Revision" revision: u64 => example("980");
         /// A description for people.
         "Summary" summary: String => example("restored snapshot nightly (revision 980); cannot be undone");
+        /// The times in Summary.
+        "SummarySpans" summary_spans: Option<Vec<EtcdTextSpan>>;
     }
 }
 

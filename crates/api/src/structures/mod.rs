@@ -25,6 +25,7 @@ mod settings;
 mod slow;
 mod snapshot;
 mod task;
+mod text_span;
 mod undo;
 
 pub use archive::EtcdArchiveSpan;
@@ -68,4 +69,5 @@ pub use settings::{
 pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};
+pub use text_span::EtcdTextSpan;
 pub use undo::{EtcdKeyUndo, EtcdUndoCommand, EtcdUndoGroup, EtcdUndoSummary};

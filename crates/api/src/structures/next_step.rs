@@ -1,5 +1,7 @@
 //! A suggested step, as data.
 
+use super::EtcdTextSpan;
+
 structure! {
     /// A suggested step for the instance that the response is about. Some errors have a list of them in
     /// `Error.NextSteps`. This structure is a cetcd extension.
@@ -15,6 +17,8 @@ structure! {
         "Phrase" phrase: String => example("RenewEtcdInstance");
         /// Words in the accompanying message or advice that only callers of the API need. May be empty.
         "Remark" remark: String => example(" (WakeEtcdInstance)");
+        /// The positions of Phrase and Remark in the accompanying message or advice.
+        "Spans" spans: Option<Vec<EtcdTextSpan>>;
     }
 }
 

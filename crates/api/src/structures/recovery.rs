@@ -1,5 +1,7 @@
 //! The data that can be restored.
 
+use super::EtcdTextSpan;
+
 structure! {
     /// A snapshot, or a moment of the WAL archive. This structure is a cetcd extension.
     out EtcdRecoveryPoint {
@@ -25,6 +27,8 @@ structure! {
         "Kind" kind: String => values(&["gap", "unreadable", "conflict", "snapshot_missing", "snapshot_damaged", "version_missing", "version_not_installed", "later_writes"]), example("gap");
         /// The problem, its evidence and the next step.
         "Message" message: String => example("The snapshot nightly is newer, but is damaged.");
+        /// The times in Message.
+        "MessageSpans" message_spans: Option<Vec<EtcdTextSpan>>;
         /// Whether the data may still exist, so that a restore of the latest data after a loss needs AcceptLoss.
         "Blocking" blocking: bool => example("true");
     }

@@ -15,7 +15,7 @@ use clap::Subcommand;
 use crate::{
     Global,
     client::Client,
-    declaration::{Examples, InstanceName},
+    declaration::{Examples, InstanceName, Parameters},
     output::{Format, say},
 };
 
@@ -48,15 +48,16 @@ pub struct Test {
     /// Name of the user. With --role, name or ARN of the role
     user: String,
     /// Test the policies of a role instead of a user's
-    #[arg(long)]
+    #[arg(long, add = Parameters(&["RoleName"]))]
     role: bool,
     /// The action, such as DeleteEtcdInstance
+    #[arg(add = Parameters(&["ActionName"]))]
     action: String,
     /// Name or ID of the instance, ID of the Prometheus instance, or name or ARN of the role
-    #[arg(add = InstanceName)]
+    #[arg(add = InstanceName, add = Parameters(&["ResourceId"]))]
     resource: Option<String>,
     /// Source address to test with [default: this machine's address]
-    #[arg(long, value_name = "IP")]
+    #[arg(long, value_name = "IP", add = Parameters(&["SourceIp"]))]
     from: Option<String>,
 }
 

@@ -25,7 +25,7 @@ use crate::{
     Global,
     backups::resolve_latest,
     client::Client,
-    declaration::{CalledElsewhere, Examples, InstanceName, Rare},
+    declaration::{CalledElsewhere, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, With, warn},
     names,
     output::{Format, Ui, format_bytes, inform, say},
@@ -51,13 +51,13 @@ pub struct Analyze {
     file: Option<PathBuf>,
     /// Snapshot to analyze [default: the newest]
     #[arg(long, value_name = "NAME")]
-    #[arg(add = CalledElsewhere(&["from-snapshot"]))]
+    #[arg(add = CalledElsewhere(&["from-snapshot"]), add = Parameters(&["SnapshotName"]))]
     snapshot: Option<String>,
     /// Take a snapshot first, and analyze it. The snapshot is kept
     #[arg(long, conflicts_with = "snapshot")]
     fresh: bool,
     /// Show the growth since an earlier snapshot. With --file, since an earlier file
-    #[arg(long, value_name = "SNAPSHOT")]
+    #[arg(long, value_name = "SNAPSHOT", add = Parameters(&["SinceSnapshotName"]))]
     since: Option<String>,
     /// Count only keys with this prefix. Write any byte as \xNN
     #[arg(long)]
@@ -69,7 +69,7 @@ pub struct Analyze {
     #[arg(long, value_name = "CHAR")]
     separator: Option<String>,
     /// Number of rows in each table, up to 200 [default: 10]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=200))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=200), add = Parameters(&["Rows"]))]
     top: Option<u64>,
     /// How long to wait for the server's analysis
     #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = crate::duration::seconds, add = Rare)]

@@ -336,7 +336,14 @@ fn exceeded_quota(client: &Client, existing: usize, new: usize) -> Result<Option
             quota.quota_limit
         );
         let code = Code::LimitExceededQuotaEtcdLimit.as_str().to_owned();
-        Error::Refused { code, message, steps: Vec::new(), request_id: quota.request_id().to_owned() }.into()
+        Error::Refused {
+            code,
+            message,
+            steps: Vec::new(),
+            spans: Vec::new(),
+            request_id: quota.request_id().to_owned(),
+        }
+        .into()
     }))
 }
 

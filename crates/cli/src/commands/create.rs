@@ -21,7 +21,7 @@ use crate::{
     ca_files::CaFiles,
     client::Client,
     client_needs,
-    declaration::{Common, Examples, Rare},
+    declaration::{Common, Examples, Parameters, Rare},
     options::OptionFlags,
     output::{Format, Ui, cell, inform, items, say},
     progress::{self, Progress},
@@ -45,20 +45,20 @@ pub struct Create {
     #[arg(long)]
     size: Option<u64>,
     /// etcd version, such as v3.5.16, or 3.5 for its newest installed patch [default: the newest installed version, or else the server's default download]
-    #[arg(long)]
+    #[arg(long, add = Parameters(&["EtcdVersion"]))]
     version: Option<String>,
     /// ID of the VPC [default: the first VPC]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["VpcId"]))]
     vpc: Option<String>,
     /// Subnet for the members (repeatable) [default: all subnets of the VPC, which spreads the members across its
     /// zones]
-    #[arg(long = "subnet", add = Rare)]
+    #[arg(long = "subnet", add = Rare, add = Parameters(&["ServiceSubnetId", "SubnetIds"]))]
     subnets: Vec<String>,
     /// Subnet for the client endpoint [default: the first member subnet]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["ServiceSubnetId"]))]
     service_subnet: Option<String>,
     /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: the server only]
-    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', add = Parameters(&["AllowedNetworks"]))]
     allow: Vec<IpNet>,
     #[command(flatten)]
     clients: client_auth::Flags,
@@ -73,7 +73,7 @@ pub struct Create {
     storage_class: Option<String>,
     /// On Kubernetes: tolerations, nodeSelector, affinity, priorityClassName, imagePullSecrets, labels and annotations
     /// of the pods, as a JSON object
-    #[arg(long, value_name = "JSON", add = Rare)]
+    #[arg(long, value_name = "JSON", add = Rare, add = Parameters(&["PodSettings"]))]
     pod_settings: Option<String>,
     /// On Kubernetes: annotations of the Services that clients connect to, as a JSON object
     #[arg(long, value_name = "JSON", add = Rare)]

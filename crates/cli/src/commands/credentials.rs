@@ -33,7 +33,7 @@ use crate::{
     client::Client,
     client_needs::{self, Connection},
     confirm,
-    declaration::{CalledElsewhere, Common, Examples, InstanceName, Rare},
+    declaration::{CalledElsewhere, Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, WRITES_FILES, With, Without, warn},
     output::{self, Format, Ui, cell, cells, inform, say},
 };
@@ -108,7 +108,7 @@ enum Command {
         #[arg(add = InstanceName)]
         id: String,
         /// Serial number of the certificate, as shown by `cetcd credentials list`
-        #[arg(value_name = "SERIAL")]
+        #[arg(value_name = "SERIAL", add = Parameters(&["SerialNumber"]))]
         serial: String,
     },
     /// Show whose CA issues the client certificates, its fingerprint and its expiry date
@@ -132,7 +132,7 @@ struct Issue {
     #[arg(add = InstanceName)]
     id: String,
     /// The etcd user that the certificate identifies. Omit it for clients of the JSON gateway, such as Patroni
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", add = Parameters(&["CommonName"]))]
     user: Option<String>,
     /// Validity, such as 90 or 90d. Rounded up to whole days
     #[arg(long, default_value_t = 365, value_parser = crate::duration::days)]
@@ -154,6 +154,7 @@ struct Rotate {
     id: String,
     /// How long the old credentials stay valid [default: the server's setting, normally one day]
     #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds, conflicts_with = "end_overlap")]
+    #[arg(add = Parameters(&["OverlapSeconds"]))]
     overlap: Option<u64>,
     /// End the overlap period of the last rotation now, instead of starting a new rotation
     #[arg(long, conflicts_with = "client_ca")]

@@ -102,10 +102,10 @@ fn row(event: &Reply<EtcdEvent>) -> [String; 4] {
 
 /// The row of an event for a terminal, which has no room for two columns of sentences.
 fn terminal_row(ui: &Ui, event: &EtcdEvent) -> [String; 3] {
-    let message = ui.localize_times(&event.message);
+    let message = ui.localize_times(&event.message, event.message_spans.as_deref());
     let text = match event.reason.as_str() {
         "" => message,
-        reason => format!("{message} Reason: {}", ui.localize_reason(reason, event.reason_is_pause)),
+        reason => format!("{message} Reason: {}", ui.localize_times(reason, event.reason_spans.as_deref())),
     };
     [ui.format_time(&event.time), event.level.clone(), ui.with_names(&text)]
 }

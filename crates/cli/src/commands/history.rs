@@ -233,7 +233,7 @@ fn describe_progress(progress: &EtcdReadProgress) -> String {
 /// Prints the period that history covers, and its warnings, on stderr.
 pub fn print_coverage(ui: &Ui, coverage: &EtcdHistoryCoverage) {
     if let (Some(earliest), Some(latest)) = (&coverage.earliest, &coverage.latest) {
-        inform!(ui, "{}", ui.localize_times(&format!("History covers {earliest} to {latest}.")));
+        inform!(ui, "History covers {} to {}.", ui.format_precise_time(earliest), ui.format_precise_time(latest));
     }
     for warning in &coverage.warnings {
         crate::confirm::print_wrapped(ui, &format!("warning: {warning}"));

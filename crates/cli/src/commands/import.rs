@@ -19,7 +19,7 @@ use crate::{
     backups::backup_overview,
     change,
     client::Client,
-    declaration::{Examples, Rare},
+    declaration::{Examples, Parameters, Rare},
     options::OptionFlags,
     output::{Format, format_bytes, inform, say},
     password,
@@ -38,12 +38,13 @@ pub struct Import {
     file: PathBuf,
     /// Name of the new instance
     #[arg(long, value_name = "NAME", value_parser = crate::arguments::parse_trimmed)]
+    #[arg(add = Parameters(&["NewInstance", "NewInstance.Name"]))]
     new: String,
     /// Number of members [default: 3]
     #[arg(long)]
     size: Option<u64>,
     /// etcd version, in the source's minor version or the next one [default: the newest patch of the source's]
-    #[arg(long)]
+    #[arg(long, add = Parameters(&["EtcdVersion"]))]
     version: Option<String>,
     /// Disk size of each member in GB. The database may use half of it, up to 8 GiB or the option
     /// quota-backend-bytes [default: 20]
@@ -53,10 +54,10 @@ pub struct Import {
     #[arg(long)]
     no_archive: bool,
     /// VPC of the new instance [default: the region's first VPC]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["VpcId"]))]
     vpc: Option<String>,
     /// Subnet for the members (repeatable). The endpoint uses the first subnet
-    #[arg(long = "subnet", add = Rare)]
+    #[arg(long = "subnet", add = Rare, add = Parameters(&["ServiceSubnetId", "SubnetIds"]))]
     subnets: Vec<String>,
     /// What clients need to connect. With `password`, set CETCD_ROOT_PASSWORD to root's password. Whether they need a
     /// certificate cannot be changed later [default: certificate]

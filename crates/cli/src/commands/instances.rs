@@ -23,7 +23,7 @@ use crate::{
         members::spans_distinct_zones,
         status::{status_cell, version_notice},
     },
-    declaration::{CalledElsewhere, Common, Examples, InstanceName, Rare},
+    declaration::{CalledElsewhere, Common, Examples, InstanceName, Parameters, Rare},
     external::{is_external, with_attached_label},
     output::{Format, Ui, cell, cells, inform, pick, say, terminal, text},
     steps,
@@ -40,7 +40,7 @@ use crate::{
 ]))]
 pub struct List {
     /// Show only instances in this VPC
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["VpcId"]))]
     vpc: Option<String>,
     /// Print the list again whenever it changes
     #[arg(long, short)]

@@ -9,7 +9,7 @@ use crate::{
     Global,
     change::{Wait, request_and_wait},
     client::Client,
-    declaration::{Examples, InstanceName},
+    declaration::{Examples, InstanceName, Parameters},
     output::{cell, inform, say},
 };
 
@@ -24,6 +24,7 @@ pub enum Internet {
         id: String,
         /// Network allowed to connect, such as 203.0.113.0/24 or 2001:db8::/32 (repeatable)
         #[arg(long, value_name = "CIDR", required = true, value_delimiter = ',', value_parser = crate::arguments::parse_trimmed)]
+        #[arg(add = Parameters(&["AllowedNetworks"]))]
         allow: Vec<String>,
         #[command(flatten)]
         wait: Wait,

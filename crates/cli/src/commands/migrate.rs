@@ -23,7 +23,7 @@ use crate::{
     change::{PriorTasks, Wait, await_tasks, change_or_join},
     client::Client,
     confirm,
-    declaration::{Examples, InstanceName, Rare},
+    declaration::{Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, With, refuse, warn},
     options::OptionFlags,
     output::{Format, inform, one_line, say},
@@ -92,13 +92,14 @@ pub struct Start {
     #[arg(add = InstanceName)]
     id: String,
     /// PEM file with the CA of the source's peer certificates. Required unless you pass --plain-peers
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", add = Parameters(&["PeerCredentials", "PeerCredentials.Ca"]))]
     peer_ca: Option<PathBuf>,
     /// PEM file with the key of that CA, with which cetcd issues peer certificates
     #[arg(long, value_name = "FILE", conflicts_with = "peer_cert")]
     peer_ca_key: Option<PathBuf>,
     /// PEM file with a peer certificate for --peer-address, instead of the CA's key
     #[arg(long, value_name = "FILE", requires = "peer_key", requires = "peer_address")]
+    #[arg(add = Parameters(&["PeerCredentials.Certificate"]))]
     peer_cert: Option<PathBuf>,
     /// PEM file with the key of --peer-cert
     #[arg(long, value_name = "FILE", requires = "peer_cert")]
@@ -111,6 +112,7 @@ pub struct Start {
     plain_peers: bool,
     /// With --plain-peers: address or network that the source connects from, besides its peer URLs (repeatable)
     #[arg(long, value_name = "CIDR", value_delimiter = ',', conflicts_with = "peer_ca")]
+    #[arg(add = Parameters(&["PeerAllowedCidrs"]))]
     peer_allow: Vec<String>,
     /// PEM file with the key that signs the source's JWT tokens, so that they are valid on both sides
     #[arg(long, value_name = "FILE")]
@@ -143,13 +145,13 @@ pub struct Start {
     #[arg(long)]
     size: Option<u64>,
     /// etcd version of the hosted members [default: the source's if authentication is on, else the newest installed patch]
-    #[arg(long)]
+    #[arg(long, add = Parameters(&["EtcdVersion"]))]
     version: Option<String>,
     /// ID of the VPC [default: the first VPC]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["VpcId"]))]
     vpc: Option<String>,
     /// Subnet for the members (repeatable) [default: all subnets of the VPC]
-    #[arg(long = "subnet", add = Rare)]
+    #[arg(long = "subnet", add = Rare, add = Parameters(&["ServiceSubnetId", "SubnetIds"]))]
     subnets: Vec<String>,
     /// Disk size per member in GB
     #[arg(long)]

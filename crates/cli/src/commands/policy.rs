@@ -16,7 +16,7 @@ use crate::{
     backups::backup_overview,
     client::{Client, unless_refused},
     confirm,
-    declaration::{CalledElsewhere, Examples, InstanceName, Rare},
+    declaration::{CalledElsewhere, Examples, InstanceName, Parameters, Rare},
     duration,
     output::{cells, inform, terminal::count_with_noun},
 };
@@ -46,6 +46,7 @@ pub enum Policies {
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the policy
+        #[arg(add = Parameters(&["SnapshotPolicyName"]))]
         name: String,
     },
 }
@@ -57,12 +58,14 @@ pub struct Settings {
     #[arg(add = InstanceName)]
     id: String,
     /// Name of the policy
+    #[arg(add = Parameters(&["SnapshotPolicyName"]))]
     name: String,
     /// Time between backups, such as 30m, 24h or 7d (at least 60s)
     #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
+    #[arg(add = Parameters(&["BackupInterval"]))]
     interval: Option<u64>,
     /// Number of most recent backups to keep
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", add = Parameters(&["MaxBackupCount"]))]
     keep: Option<u64>,
     /// Also keep this many hourly backups (the newest of each hour)
     #[arg(long, value_name = "COUNT")]
@@ -74,10 +77,10 @@ pub struct Settings {
     #[arg(long, value_name = "COUNT")]
     keep_weekly: Option<u64>,
     /// Run a restore test on one in every COUNT backups. 0 turns the tests off
-    #[arg(long, value_name = "COUNT", add = CalledElsewhere(&["prove-every"]))]
+    #[arg(long, value_name = "COUNT", add = CalledElsewhere(&["prove-every"]), add = Parameters(&["ProveEvery"]))]
     test_every: Option<u64>,
     /// Bucket to store the backups in [default: the server's backup storage]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["CosBucketName"]))]
     bucket: Option<String>,
     /// The etcd user that takes the backups if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
     #[arg(long)]

@@ -22,7 +22,7 @@ use crate::{
     Global,
     change::{Wait, request_and_wait},
     client::{Client, not_found},
-    declaration::InstanceName,
+    declaration::{InstanceName, Parameters},
     ignored::{Ignores, WRITES_FILES, Without, warn},
     output::{Format, Ui, cells, inform, pick, say, text},
     waiting::{Poll, WaitLimit, poll_until},
@@ -54,13 +54,14 @@ pub enum Prometheus {
         #[arg(required_unless_present = "new", conflicts_with = "new")]
         prometheus: Option<String>,
         /// Create a new Prometheus instance in this subnet
-        #[arg(long, value_name = "SUBNET")]
+        #[arg(long, value_name = "SUBNET", add = Parameters(&["PrometheusCreationParam"]))]
         new: Option<String>,
         /// Data retention of the new Prometheus instance, in days
         #[arg(long, default_value_t = 15, value_name = "DAYS", value_parser = crate::duration::days)]
+        #[arg(add = Parameters(&["DataRetention"]))]
         retention: u64,
         /// Grafana user name for the new Prometheus instance, if the server runs Grafana
-        #[arg(long, default_value = "admin")]
+        #[arg(long, default_value = "admin", add = Parameters(&["GrafanaUserName"]))]
         grafana_user: String,
         /// Environment variable that contains the Grafana password
         #[arg(long, value_name = "NAME", default_value = "CETCD_GRAFANA_PASSWORD")]

@@ -88,7 +88,8 @@ pub fn recover(global: &Global, recover: &Recover) -> Result<()> {
 fn print_outcome(client: &Client, id: &str) {
     let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
     if let Some(quorum) = health.conditions.iter().flatten().find(|condition| condition.kind == "Quorum") {
-        inform!(client.ui(), "{}", client.ui().localize_times(&one_line(&quorum.reason)));
+        let reason = client.ui().localize_times(&quorum.reason, quorum.reason_spans.as_deref());
+        inform!(client.ui(), "{}", one_line(&reason));
     }
 }
 
@@ -96,7 +97,7 @@ fn print_outcome(client: &Client, id: &str) {
 fn describe_consequences(ui: &Ui, kept: &EtcdSurvivor) -> String {
     let EtcdSurvivor { member, revision, complete_until, .. } = kept;
     let at_risk = match complete_until {
-        Some(time) => ui.localize_times(&format!("Writes acknowledged after {time}")),
+        Some(time) => format!("Writes acknowledged after {}", ui.format_precise_time(time)),
         None => "The most recent writes".to_owned(),
     };
     format!(

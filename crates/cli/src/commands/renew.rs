@@ -6,7 +6,7 @@ use cetcd_api::actions::RenewEtcdInstanceRequest;
 use crate::{
     Global,
     client::Client,
-    declaration::InstanceName,
+    declaration::{InstanceName, Parameters},
     output::{Format, say},
 };
 
@@ -17,7 +17,7 @@ pub struct Renew {
     #[arg(add = InstanceName)]
     id: String,
     /// Number of months to add
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, add = Parameters(&["Period"]))]
     months: u32,
 }
 

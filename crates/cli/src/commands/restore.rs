@@ -25,7 +25,7 @@ use crate::{
     ca_files::CaFiles,
     change,
     client::{Client, single_filter},
-    declaration::{Common, Examples, InstanceName, Rare},
+    declaration::{Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, With, Without, refuse, warn},
     moment, names,
     options::OptionFlags,
@@ -57,7 +57,7 @@ pub struct Restore {
     #[arg(required_unless_present = "all", add = InstanceName)]
     id: Option<String>,
     /// Name of the snapshot. Without it or --at, the choices are listed
-    #[arg(conflicts_with = "moment")]
+    #[arg(conflicts_with = "moment", add = Parameters(&["SnapshotName"]))]
     name: Option<String>,
     /// With `--at latest` or --all: restore although newer data may exist that cannot be used
     #[arg(long, conflicts_with_all = ["name", "revision", "index", "before_delete_of"], add = Rare)]
@@ -72,9 +72,11 @@ pub struct Restore {
     all: bool,
     /// Restore into a new instance with this name
     #[arg(long, value_name = "NAME", value_parser = crate::arguments::parse_trimmed)]
+    #[arg(add = Parameters(&["NewInstance", "NewInstance.Name"]))]
     new: Option<String>,
     /// Region of the new instance
     #[arg(long, requires = "new", conflicts_with = "all", value_name = "REGION", add = Rare)]
+    #[arg(add = Parameters(&["NewInstance.Region"]))]
     into_region: Option<String>,
     /// Number of members of the new instance [default: the same as the original instance, or 3]
     #[arg(long, requires = "new", conflicts_with = "all")]
@@ -83,19 +85,21 @@ pub struct Restore {
     #[arg(long, requires = "new", conflicts_with_all = ["all", "replace"], add = Rare)]
     no_archive: bool,
     /// etcd version of the new instance
-    #[arg(long, requires = "new", conflicts_with = "all")]
+    #[arg(long, requires = "new", conflicts_with = "all", add = Parameters(&["EtcdVersion"]))]
     version: Option<String>,
     /// VPC of the new instance [default: the same as the original instance, or the region's first VPC]
-    #[arg(long, requires = "new", conflicts_with = "all", add = Rare)]
+    #[arg(long, requires = "new", conflicts_with = "all", add = Rare, add = Parameters(&["VpcId"]))]
     vpc: Option<String>,
     /// On Kubernetes: storage class of the new instance [default: the same as the original instance]
     #[arg(long, value_name = "NAME", requires = "new", conflicts_with = "all", add = Rare)]
     storage_class: Option<String>,
     /// On Kubernetes: pod settings of the new instance, as a JSON object [default: the same as the original instance]
     #[arg(long, value_name = "JSON", requires = "new", conflicts_with = "all", add = Rare)]
+    #[arg(add = Parameters(&["PodSettings"]))]
     pod_settings: Option<String>,
     /// Subnet for the members of the new instance (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet", requires = "new", conflicts_with = "all", add = Rare)]
+    #[arg(add = Parameters(&["ServiceSubnetId", "SubnetIds"]))]
     subnets: Vec<String>,
     #[command(flatten)]
     client_ca: CaFiles,
@@ -189,7 +193,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             names::use_name_if_unique(there, &restored, new);
         }
         if let Some(time) = &reply.restored_time {
-            let time = ui.localize_times(time);
+            let time = ui.format_precise_time(time);
             inform!(ui, "{id}: restoring the archive as of {time}. It will be kept as the snapshot {name}");
         } else if reply.takes_snapshot {
             inform!(ui, "{id}: taking the snapshot {name} of the current data. It will be kept");

@@ -19,7 +19,7 @@ use crate::{
     change::{Wait, request_and_wait},
     client::{Client, unless_refused},
     confirm,
-    declaration::{AlwaysWaits, Examples, InstanceName, Rare},
+    declaration::{AlwaysWaits, Examples, InstanceName, Parameters, Rare},
     duration,
     key_access::{self, Access},
     options::OptionFlags,
@@ -45,7 +45,7 @@ pub struct Settings {
     #[arg(long)]
     description: Option<String>,
     /// Subnet to move the members to (repeatable)
-    #[arg(long = "subnet", add = Rare)]
+    #[arg(long = "subnet", add = Rare, add = Parameters(&["ServiceSubnetId", "SubnetIds"]))]
     subnets: Vec<String>,
     /// Whether deleting the instance also deletes its backups
     #[arg(long, value_parser = ["on", "off"])]
@@ -60,7 +60,7 @@ pub struct Settings {
     #[arg(long, requires = "memory")]
     cpu: Option<u64>,
     /// Memory per member in GiB
-    #[arg(long, requires = "cpu", value_name = "GIB")]
+    #[arg(long, requires = "cpu", value_name = "GIB", add = Parameters(&["Mem"]))]
     memory: Option<u64>,
     /// CPU and memory reserved per member, such as cpu=500m,memory=512Mi. Together with --limits, replaces all current
     /// requests and limits. An empty value sets none
@@ -71,7 +71,7 @@ pub struct Settings {
     limits: Option<ResourceAmounts>,
     /// How much key history etcd keeps: a duration such as 2h or 7d, a number of revisions, `all`, or `auto`. With
     /// `auto`, a large history loses the revisions that are over an hour old and backed up
-    #[arg(long, value_name = "RETENTION")]
+    #[arg(long, value_name = "RETENTION", add = Parameters(&["AutoCompactionRetention"]))]
     keep_history: Option<String>,
     /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB or
     /// the option quota-backend-bytes
@@ -81,7 +81,7 @@ pub struct Settings {
     #[arg(long, value_name = "NAMES")]
     custom_domains: Option<String>,
     /// Additional IP addresses for the server certificate, comma-separated. An empty value clears the list
-    #[arg(long, value_name = "ADDRESSES")]
+    #[arg(long, value_name = "ADDRESSES", add = Parameters(&["CustomIPs"]))]
     custom_ips: Option<String>,
     /// Maximum size of an etcd request in bytes
     #[arg(long, value_name = "BYTES", add = Rare)]
@@ -103,14 +103,14 @@ pub struct Settings {
     lease_checkpoints: Option<String>,
     /// Daily maintenance window, such as '02:00-05:00 Asia/Shanghai'. An empty value selects the server's default
     /// window
-    #[arg(long)]
+    #[arg(long, add = Parameters(&["MaintenanceWindow"]))]
     window: Option<String>,
     /// Upgrade to new patch releases automatically, during the maintenance window and after a restore test
     #[arg(long, value_parser = ["off", "patch"])]
     auto_upgrade: Option<String>,
     /// On Kubernetes: tolerations, nodeSelector, affinity, priorityClassName, imagePullSecrets, labels and annotations
     /// of the pods, as a JSON object. Replaces the current settings. An empty value clears them
-    #[arg(long = "pod-settings", value_name = "JSON", add = Rare)]
+    #[arg(long = "pod-settings", value_name = "JSON", add = Rare, add = Parameters(&["PodSettings"]))]
     pods: Option<String>,
     /// On Kubernetes: move the members to volumes of this storage class, one at a time. An empty value selects that of
     /// the subnet or VPC

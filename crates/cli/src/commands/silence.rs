@@ -12,7 +12,7 @@ use clap::Subcommand;
 use crate::{
     Global,
     client::Client,
-    declaration::{Examples, InstanceName},
+    declaration::{Examples, InstanceName, Parameters},
     output::{cells, inform},
 };
 
@@ -29,6 +29,7 @@ pub enum Silence {
         id: String,
         /// Duration of the silence, such as 30m, 2h or 7d (at most 30d)
         #[arg(long = "for", value_name = "DURATION", value_parser = crate::duration::seconds)]
+        #[arg(add = Parameters(&["Seconds"]))]
         time: u64,
         /// Reason for the silence, shown to other operators
         #[arg(long)]
@@ -49,6 +50,7 @@ pub enum Silence {
         #[arg(add = InstanceName)]
         id: String,
         /// ID of the silence [default: all silences]
+        #[arg(add = Parameters(&["SilenceId"]))]
         silence: Option<String>,
     },
 }

@@ -7,7 +7,7 @@ use cetcd_core::base::shell::quote;
 use crate::{
     Global,
     client::Client,
-    declaration::InstanceName,
+    declaration::{InstanceName, Parameters},
     output::{Format, format_bytes, inform, say},
 };
 
@@ -18,7 +18,7 @@ pub struct Slow {
     #[arg(add = InstanceName)]
     id: String,
     /// Start of the period, such as 24h or 2026-01-01T03:00:00Z [default: 1h]
-    #[arg(long, value_name = "TIME", value_parser = crate::moment::seconds_since)]
+    #[arg(long, value_name = "TIME", value_parser = crate::moment::seconds_since, add = Parameters(&["Seconds"]))]
     since: Option<u64>,
     /// Count only requests whose first key has this prefix. Write any byte as \xNN
     #[arg(long)]
@@ -30,7 +30,7 @@ pub struct Slow {
     #[arg(long, value_name = "CHAR")]
     separator: Option<String>,
     /// Sort by total time, count or response size [default: time]
-    #[arg(long, value_name = "FIGURE", value_parser = ["time", "count", "size"])]
+    #[arg(long, value_name = "FIGURE", value_parser = ["time", "count", "size"], add = Parameters(&["SortBy"]))]
     sort: Option<String>,
     /// Number of rows, up to 1000 [default: 20]
     #[arg(long, short = 'n', value_parser = crate::values::up_to::<1000>)]

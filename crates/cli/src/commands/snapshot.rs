@@ -25,7 +25,7 @@ use crate::{
     Global,
     backups::{LATEST, backup_overview, get_by_name, resolve_latest},
     client::{Client, is_refusal, single_filter, unless_refused},
-    declaration::{Audited, Common, Examples, InstanceName, Rare},
+    declaration::{Audited, Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, WRITES_FILES},
     moment, names,
     output::{Ui, cell, cells, format_bytes, inform},
@@ -61,7 +61,7 @@ pub enum Snapshots {
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the snapshot
-        #[arg(required_unless_present = "all")]
+        #[arg(required_unless_present = "all", add = Parameters(&["SnapshotName"]))]
         name: Option<String>,
         /// Delete all snapshots, the WAL archive and the quarantined data of a deleted instance
         #[arg(long, conflicts_with_all = ["name", "record_only"])]
@@ -76,9 +76,10 @@ pub enum Snapshots {
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the snapshot
+        #[arg(add = Parameters(&["SnapshotName"]))]
         name: String,
         /// ID of an account to share with (repeatable). Replaces the current list
-        #[arg(long = "with", value_name = "ACCOUNT")]
+        #[arg(long = "with", value_name = "ACCOUNT", add = Parameters(&["AccountIds"]))]
         accounts: Vec<String>,
     },
     /// Restore a snapshot in place or into a new instance, and wait until it is done
@@ -126,6 +127,7 @@ pub struct Test {
     #[arg(add = InstanceName)]
     id: String,
     /// Name of the snapshot, or latest
+    #[arg(add = Parameters(&["SnapshotName"]))]
     name: String,
     /// How long to wait, such as 90s or 1h
     #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds, add = Rare)]
@@ -145,6 +147,7 @@ pub struct Create {
     #[arg(add = InstanceName)]
     id: String,
     /// Name of the snapshot [default: manual-DATE-TIME, in UTC]
+    #[arg(add = Parameters(&["SnapshotName"]))]
     name: Option<String>,
     /// The etcd user that takes the snapshot if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
     #[arg(long, conflicts_with = "moment")]

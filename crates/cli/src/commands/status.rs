@@ -100,7 +100,7 @@ fn print_all_instances(client: &Client) -> Result<()> {
             if is_unique && ui.is_terminal() && InstanceId::parse(&one.name).is_none() {
                 ui.use_name(&one.instance_id, &one.name);
             }
-            let reason = ui.with_names(&ui.localize_reason(&health.reason, health.reason_is_pause));
+            let reason = ui.with_names(&ui.localize_times(&health.reason, health.reason_spans.as_deref()));
             say!(ui, "\n{}: {reason}\n  $ {}", one.name, ui.with_names(&health.next_command))?;
         }
         let hibernated = match all.iter().filter(|(one, _)| one.status == "hibernated").count() {
@@ -224,11 +224,11 @@ pub fn print_health(ui: &Ui, id: &str, health: &DescribeEtcdHealthResponse, stat
 }
 
 fn print_activity(ui: &Ui, health: &DescribeEtcdHealthResponse) -> Result<()> {
-    let Some(EtcdActivity { purpose, reason, reason_is_pause, since, waiting, .. }) = &health.activity else {
+    let Some(EtcdActivity { purpose, reason, reason_spans, since, waiting, .. }) = &health.activity else {
         return Ok(());
     };
     let state = if *waiting { "Waiting" } else { "In progress" };
-    let reason = ui.localize_reason(reason, *reason_is_pause);
+    let reason = ui.localize_times(reason, reason_spans.as_deref());
     print_paragraph(ui, &format!("{state} since {}: {purpose}\n  Reason: {reason}", ui.format_time(since)))
 }
 
@@ -268,7 +268,7 @@ fn print_other_problems(ui: &Ui, health: &DescribeEtcdHealthResponse) -> Result<
         .skip(1)
         .filter(|one| !["VersionSupported", "ResourcesLimited"].contains(&one.kind.as_str()));
     others.try_for_each(|one| {
-        let reason = ui.localize_reason(&one.reason, one.reason_is_pause);
+        let reason = ui.localize_times(&one.reason, one.reason_spans.as_deref());
         print_paragraph(ui, &format!("Also: {}\n  {reason}", titles::problem_title(one, &[])))
     })
 }

@@ -19,7 +19,7 @@ use super::audit;
 use crate::{
     Global,
     backups::{LATEST, no_good_snapshot},
-    declaration::{CalledElsewhere, InstanceName, Rare},
+    declaration::{CalledElsewhere, InstanceName, Parameters, Rare},
     names,
     output::{Ui, inform, say},
 };
@@ -35,6 +35,7 @@ pub struct Which {
     #[arg(add = InstanceName)]
     id: String,
     /// Name of the snapshot, or latest
+    #[arg(add = Parameters(&["SnapshotName"]))]
     name: String,
     /// The server's configuration file
     #[arg(long, value_name = "FILE")]
@@ -66,7 +67,7 @@ pub struct Adopt {
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
     /// Bucket that contains the snapshots [default: the server's backup storage]
-    #[arg(long, add = Rare)]
+    #[arg(long, add = Rare, add = Parameters(&["CosBucketName"]))]
     bucket: Option<String>,
     /// The server's configuration file
     #[arg(long, value_name = "FILE")]

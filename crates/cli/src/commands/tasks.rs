@@ -12,7 +12,7 @@ use cetcd_client::Reply;
 use crate::{
     Global,
     client::{Client, single_filter},
-    declaration::InstanceName,
+    declaration::{InstanceName, Parameters},
     names,
     output::{Format, cells, inform},
     titles,
@@ -25,7 +25,7 @@ pub struct Tasks {
     #[arg(add = InstanceName)]
     instance: Option<String>,
     /// Show only the task with this ID
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", add = Parameters(&["TaskID"]))]
     task: Option<String>,
 }
 
@@ -33,6 +33,7 @@ pub struct Tasks {
 #[derive(Debug, clap::Args)]
 pub struct Cancel {
     /// ID of the task, as shown by `cetcd tasks`
+    #[arg(add = Parameters(&["TaskID"]))]
     task: String,
 }
 

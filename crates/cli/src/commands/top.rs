@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Global,
     client::Client,
-    declaration::{CalledElsewhere, Examples, InstanceName},
+    declaration::{CalledElsewhere, Examples, InstanceName, Parameters},
     output::{Format, format_bytes, inform, say},
     waiting::follow,
 };
@@ -53,7 +53,7 @@ pub struct Top {
     #[arg(long, value_name = "CHAR", requires = "list", conflicts_with = "clients")]
     separator: Option<String>,
     /// Sort clients by total, in, out or connections, and keys by writes or bytes [default: total, writes]
-    #[arg(long, value_name = "FIGURE", requires = "list")]
+    #[arg(long, value_name = "FIGURE", requires = "list", add = Parameters(&["SortBy"]))]
     sort: Option<String>,
     /// Number of rows, up to 1000 [default: 20]
     #[arg(long, short = 'n', requires = "list", value_parser = crate::values::up_to::<1000>)]

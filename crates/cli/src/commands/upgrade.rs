@@ -12,7 +12,7 @@ use crate::{
     change::{PriorTasks, Wait, await_tasks, request_and_wait},
     client::Client,
     confirm,
-    declaration::{Common, Examples, InstanceName, Rare},
+    declaration::{Common, Examples, InstanceName, Parameters, Rare},
     output::{Ui, inform},
     version,
 };
@@ -30,6 +30,7 @@ pub struct Upgrade {
     id: String,
     /// Version to upgrade to, such as v3.5.30 or 3.5. Must be in the same or the next minor version [default: the newest such
     /// version that is installed. A script must name a new minor version]
+    #[arg(add = Parameters(&["EtcdVersion"]))]
     version: Option<String>,
     /// The same as VERSION, as `create` takes it
     #[arg(long = "version", value_name = "VERSION", conflicts_with = "version", hide = true)]
@@ -49,7 +50,7 @@ pub struct Downgrade {
     #[arg(add = InstanceName)]
     id: String,
     /// Version to go back to: an earlier patch release, v3.5.26 or later from 3.6, or v3.6.11 or later from 3.7
-    #[arg(value_parser = crate::arguments::parse_trimmed)]
+    #[arg(value_parser = crate::arguments::parse_trimmed, add = Parameters(&["EtcdVersion"]))]
     version: String,
     #[command(flatten)]
     wait: Wait,

@@ -1,5 +1,6 @@
 //! Formatting that applies only at a terminal. A pipe, and `-o table`, get stable columns and values.
 
+use cetcd_api::structures::EtcdTextSpan;
 use console::{Term, measure_text_width};
 use jiff::{Timestamp, tz::TimeZone};
 
@@ -57,17 +58,10 @@ impl Ui {
         }
     }
 
-    /// A sentence of the server. A terminal gets its times as [`Self::format_precise_time`] shows them, except in
-    /// commands.
-    pub fn localize_times(&self, text: &str) -> String {
-        self.localize_reason(text, None)
-    }
-
-    /// Like [`Self::localize_times`]. The reason for a pause has one time, and then a user's note, which stays as it
-    /// is.
-    pub fn localize_reason(&self, text: &str, is_pause: Option<bool>) -> String {
-        let most = if is_pause == Some(true) { 1 } else { usize::MAX };
-        if self.is_terminal() { with_local_times(text, &TimeZone::system(), most) } else { text.to_owned() }
+    /// A sentence of the server. A terminal gets the times in `spans` as [`Self::format_precise_time`] shows them.
+    pub fn localize_times(&self, text: &str, spans: Option<&[EtcdTextSpan]>) -> String {
+        let spans = spans.unwrap_or_default();
+        if self.is_terminal() { replace_times(text, spans, &TimeZone::system()) } else { text.to_owned() }
     }
 }
 
@@ -77,26 +71,11 @@ fn format_in_zone(time: Timestamp, zone: &TimeZone, pattern: &str) -> String {
     format!("{} {}", then.strftime(pattern), then.strftime(offset))
 }
 
-fn with_local_times(text: &str, zone: &TimeZone, mut most: usize) -> String {
-    let is_in_word = |c: char| c.is_ascii_alphanumeric() || "-:./_=@".contains(c);
-    let mut result = String::new();
-    let mut is_in_command = false;
-    let mut follows_flag = false;
-
-    for piece in text.split_inclusive(|c| !is_in_word(c)) {
-        let word = piece.trim_end_matches(|c| !is_in_word(c)).trim_end_matches(['.', ':']);
-        // Names of files have times without colons.
-        match word.parse() {
-            Ok(time) if most > 0 && word.contains(':') && !is_in_command && !follows_flag => {
-                result.extend([&format_in_zone(time, zone, PRECISE_TIME_FORMAT), &piece[word.len()..]]);
-                most -= 1;
-            }
-            _ => result.push_str(piece),
-        }
-        is_in_command ^= piece.ends_with('`');
-        follows_flag = word.starts_with("--");
-    }
-    result
+fn replace_times(text: &str, spans: &[EtcdTextSpan], zone: &TimeZone) -> String {
+    let times = spans.iter().filter(|span| span.kind == EtcdTextSpan::TIME);
+    let local =
+        times.filter_map(|span| Some((span, format_in_zone(span.value.parse().ok()?, zone, PRECISE_TIME_FORMAT))));
+    crate::spans::replace(text, local)
 }
 
 /// A count with its noun: `1 key`, `1,204 keys`.
@@ -156,17 +135,11 @@ mod tests {
     }
 
     #[test]
-    fn times_in_sentences_become_local_except_in_commands_and_notes() {
-        let zone = TimeZone::fixed(jiff::tz::offset(8));
-        let filled = |text: &str| text.replace("{}", "2026-01-01T03:00:00Z");
-        let shown = |text: &str, most| with_local_times(&filled(text), &zone, most);
-
-        assert_eq!(shown("since {}.", 9), "since 2026-01-01 11:00:00 +08:00.");
-        assert_eq!(shown("自 {}，", 9), "自 2026-01-01 11:00:00 +08:00，");
-        assert_eq!(shown("paused at {}: until {}", 1), filled("paused at 2026-01-01 11:00:00 +08:00: until {}"));
-        for kept in ["`cetcd undo a {}`", "add --at {}", "--to={}", "/backups/{}", "the folder 20260101T030000Z"] {
-            assert_eq!(shown(kept, 9), filled(kept));
-        }
+    fn only_the_times_that_the_server_located_become_local() {
+        let text = "自 three o'clock 起，until 2026-01-01T03:00:00Z";
+        let spans = [crate::spans::locate("time", text, "three o'clock", "2026-01-01T03:00:00Z")];
+        let shown = replace_times(text, &spans, &TimeZone::fixed(jiff::tz::offset(8)));
+        assert_eq!(shown, "自 2026-01-01 11:00:00 +08:00 起，until 2026-01-01T03:00:00Z");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::{denies, policy, uin_by_name};
-use crate::{client::Client, output::inform};
+use crate::{client::Client, declaration::Parameters, output::inform};
 
 /// The largest page of ListAttachedGroupPolicies.
 pub const MAX_PAGE_SIZE: u64 = 200;
@@ -24,6 +24,7 @@ pub enum Groups {
     /// Create a group, whose policies apply to all its users
     Create {
         /// Name of the group
+        #[arg(add = Parameters(&["GroupName"]))]
         name: String,
         /// Name of a policy to attach (repeatable)
         #[arg(long, value_name = "NAME")]
@@ -65,6 +66,7 @@ pub enum Groups {
     /// Delete a group but keep its users
     Delete {
         /// Name of the group
+        #[arg(add = Parameters(&["GroupName"]))]
         name: String,
     },
 }

@@ -14,6 +14,7 @@ use clap::Subcommand;
 use super::{denies, uin_by_name};
 use crate::{
     client::{Client, unless_refused},
+    declaration::Parameters,
     output::{Format, Ui, cells, inform, one_line, say},
 };
 
@@ -26,6 +27,7 @@ pub enum Policies {
     /// Create a policy, or update the policy with this name
     Write {
         /// Name of the policy
+        #[arg(add = Parameters(&["PolicyName"]))]
         name: String,
         /// File with the policy document, or `-` for standard input
         file: PathBuf,
@@ -35,6 +37,7 @@ pub enum Policies {
     /// Show a policy document
     Show {
         /// Name of the policy
+        #[arg(add = Parameters(&["PolicyName"]))]
         name: String,
     },
     /// List stored policies and trust policies that are invalid. Fails if there are any
@@ -42,6 +45,7 @@ pub enum Policies {
     /// Delete a policy, with immediate effect wherever it is attached
     Delete {
         /// Name of the policy
+        #[arg(add = Parameters(&["PolicyName"]))]
         name: String,
     },
     /// Attach a policy to a user, effective from the user's next request

@@ -69,7 +69,7 @@ pub fn report_access_expiry(ui: &Ui, listed: Option<&[RemainingAccess]>, count: 
     // Times in RFC 3339 and UTC sort as text.
     let ends: Option<Vec<&str>> = listed.iter().map(|entry| entry.ends_at.as_deref()).collect();
     let otherwise = match ends.into_iter().flatten().max() {
-        Some(last) => ui.localize_times(&format!("Otherwise it lasts until {last}.")),
+        Some(last) => format!("Otherwise it lasts until {}.", ui.format_precise_time(last)),
         None => "Some of it never expires.".to_owned(),
     };
     inform!(
@@ -106,7 +106,8 @@ fn revocation_lines(ui: &Ui, listed: &[RemainingAccess]) -> Vec<String> {
 fn describe(ui: &Ui, entry: &RemainingAccess) -> String {
     let RemainingAccess { instance_id, name, grantee, granted_by, ends_at, .. } = entry;
     let by = granted_by.as_deref().unwrap_or("an unrecorded user");
-    let until = ends_at.as_ref().map(|time| ui.localize_times(&format!(" It works until {time}."))).unwrap_or_default();
+    let until =
+        ends_at.as_ref().map(|time| format!(" It works until {}.", ui.format_precise_time(time))).unwrap_or_default();
     match entry.kind.as_str() {
         CA => format!("The CA of {instance_id}, supplied by {by}. Its key can issue more certificates.{until}"),
         ROOT_CERTIFICATE => format!("The root certificate of {instance_id}, downloaded by {by}.{until}"),

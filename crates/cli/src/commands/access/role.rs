@@ -20,6 +20,7 @@ use crate::{
     Global,
     client::{Client, unless_refused},
     confirm, context,
+    declaration::Parameters,
     output::{Format, Ui, cells, inform, say},
 };
 
@@ -32,6 +33,7 @@ pub enum Roles {
     /// Create a role, or change who may assume an existing role. Sessions that it no longer trusts stop working
     Write {
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         name: String,
         #[command(flatten)]
         trusted: Box<Trusted>,
@@ -46,6 +48,7 @@ pub enum Roles {
         /// Name of the policy
         policy: String,
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         role: String,
     },
     /// Detach a policy from a role, with immediate effect on its sessions
@@ -53,22 +56,26 @@ pub enum Roles {
         /// Name of the policy
         policy: String,
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         role: String,
     },
     /// Delete a role and invalidate its temporary credentials
     Delete {
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         name: String,
     },
     /// Assume a role and print its temporary credentials as environment variables
     Assume {
         /// ARN of the role, as shown by `cetcd access role list`
+        #[arg(add = Parameters(&["RoleArn"]))]
         arn: String,
         /// Session name to record in the audit log
-        #[arg(long, default_value = "cetcd")]
+        #[arg(long, default_value = "cetcd", add = Parameters(&["RoleSessionName"]))]
         session: String,
         /// Lifetime of the credentials, such as 30m or 12h
         #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
+        #[arg(add = Parameters(&["DurationSeconds"]))]
         duration: Option<u64>,
         /// Print `export` commands for `eval`, as on a terminal
         #[arg(long)]

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{policy, remaining, uin_by_name};
 use crate::{
     client::Client,
-    declaration::Examples,
+    declaration::{Examples, Parameters},
     output::{Format, Ui, cells, inform, one_line, say, text},
 };
 
@@ -66,6 +66,7 @@ pub enum Keys {
         /// Name of the user
         user: String,
         /// Secret ID of the key pair
+        #[arg(add = Parameters(&["AccessKeyId"]))]
         secret_id: String,
     },
     /// Enable a disabled key pair
@@ -73,6 +74,7 @@ pub enum Keys {
         /// Name of the user
         user: String,
         /// Secret ID of the key pair
+        #[arg(add = Parameters(&["AccessKeyId"]))]
         secret_id: String,
     },
     /// Delete a key pair permanently
@@ -80,6 +82,7 @@ pub enum Keys {
         /// Name of the user
         user: String,
         /// Secret ID of the key pair
+        #[arg(add = Parameters(&["AccessKeyId"]))]
         secret_id: String,
     },
 }

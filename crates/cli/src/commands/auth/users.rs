@@ -21,7 +21,7 @@ use crate::{
     auth_warning::warn_if_off,
     client::Client,
     client_needs,
-    declaration::{Examples, InstanceName},
+    declaration::{Examples, InstanceName, Parameters},
     key_text::{Escaped, escape_key_as_word},
     open_connections,
     output::{Ui, inform, one_line},
@@ -83,6 +83,7 @@ pub enum Roles {
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         name: String,
         /// Grant access to all keys with a prefix: read=/app/, write=/app/ or readwrite=/app/ (repeatable)
         #[arg(long = "prefix", value_name = "TYPE=PREFIX")]
@@ -99,6 +100,7 @@ pub enum Roles {
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the role
+        #[arg(add = Parameters(&["RoleName"]))]
         name: String,
     },
 }

@@ -134,7 +134,8 @@ pub fn author(change: &EtcdChange) -> String {
 }
 
 fn restore_row(ui: &Ui, restore: &EtcdPastRestore) -> Vec<String> {
-    vec!["-".to_owned(), ui.format_precise_time(&restore.time), "-".to_owned(), ui.localize_times(&restore.summary)]
+    let summary = ui.localize_times(&restore.summary, restore.summary_spans.as_deref());
+    vec!["-".to_owned(), ui.format_precise_time(&restore.time), "-".to_owned(), summary]
 }
 
 fn row(ui: &Ui, change: &EtcdChange) -> Vec<String> {

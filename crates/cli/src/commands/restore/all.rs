@@ -24,16 +24,19 @@ use cetcd_service::{
     accounts::{ROOT_ACCOUNT, keys},
 };
 use cetcd_store::records;
+use clap::CommandFactory;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use super::{failed_replay_advice, is_no_longer_restorable};
 use crate::{
-    Global,
+    Arguments, Global,
     change::{Wait, describe_task_error, tasks},
     client::{Client, Error},
     commands::keys::with_local_state,
-    context, names,
+    context,
+    declaration::Invocation,
+    names,
     output::{inform, items, text},
     recovery, refusal,
     waiting::{Poll, WaitLimit, poll_until},
@@ -92,10 +95,8 @@ pub fn run(global: &Global, wait: &Wait, accepts_loss: bool) -> Result<()> {
         inform!(ui, "Instances to check: {}. Only those that have lost all their data are restored.", targets.len());
         client.confirm::<RestoreEtcdSnapshot>()?;
     }
-    let mut lines = restore_each(&targets, wait, accepts_loss);
-    for line in lines.iter_mut().filter(|line| line.result == Outcome::Failed) {
-        line.detail = refusal::rewrite_message_with_flags(global, &line.detail);
-    }
+    let root = Arguments::command();
+    let lines = restore_each(&targets, wait, accepts_loss, &Invocation::new(&root, &global.matches));
 
     let data = serde_json::to_value(&lines)?;
     let fields = ["Name", "InstanceId", "Region", "Result", "Snapshot", "Detail"];
@@ -167,7 +168,7 @@ fn collect_targets(client: &Client, regions: &[RegionInstance], targets: &mut Ve
 }
 
 /// Returns the lines in the order of `targets`.
-fn restore_each(targets: &[Target], wait: &Wait, accepts_loss: bool) -> Vec<Line> {
+fn restore_each(targets: &[Target], wait: &Wait, accepts_loss: bool, invoked: &Invocation<'_>) -> Vec<Line> {
     let next = AtomicUsize::new(0);
     let (sender, receiver) = std::sync::mpsc::channel();
     thread::scope(|scope| {
@@ -177,7 +178,7 @@ fn restore_each(targets: &[Target], wait: &Wait, accepts_loss: bool) -> Vec<Line
                     let place = next.fetch_add(1, Ordering::Relaxed);
                     let Some(target) = targets.get(place) else { return };
                     // The receiver outlives the workers.
-                    let _ = sender.send((place, target.restore_and_report(wait, accepts_loss)));
+                    let _ = sender.send((place, target.restore_and_report(wait, accepts_loss, invoked)));
                 }
             });
         }
@@ -196,7 +197,7 @@ enum NeededAction {
 }
 
 impl Target {
-    fn restore_and_report(&self, wait: &Wait, accepts_loss: bool) -> Line {
+    fn restore_and_report(&self, wait: &Wait, accepts_loss: bool, invoked: &Invocation<'_>) -> Line {
         let mut tried = Vec::new();
         let (result, detail) = match self.restore(wait, accepts_loss, &mut tried) {
             Ok(done) => done,
@@ -206,7 +207,10 @@ impl Target {
                 tried.extend(latest.iter().map(|point| point.snapshot_name.clone()).filter(|name| !name.is_empty()));
                 (Outcome::WouldRestore, latest.as_ref().map(recovery::describe_point).unwrap_or_default())
             }
-            Err(error) => (Outcome::Failed, format!("{error:#}").replace('\n', " ")),
+            Err(mut error) => {
+                refusal::rewrite_error_with_flags(&mut error, invoked);
+                (Outcome::Failed, format!("{error:#}").replace('\n', " "))
+            }
         };
         let (instance_id, name, region) = (self.id.clone(), self.name.clone(), self.client.region().to_owned());
         Line { instance_id, name, region, result, snapshot: tried.pop(), detail }

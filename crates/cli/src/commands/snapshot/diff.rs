@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::{
     backups::resolve_latest,
     client::Client,
-    declaration::{InstanceName, Rare},
+    declaration::{InstanceName, Parameters, Rare},
     names,
     output::{Format, inform, say},
     value_display::ValueDisplay,
@@ -27,8 +27,10 @@ pub struct Diff {
     #[arg(add = InstanceName)]
     id: String,
     /// The snapshot before the changes
+    #[arg(add = Parameters(&["FromSnapshotName"]))]
     from: String,
     /// The snapshot after the changes, or latest
+    #[arg(add = Parameters(&["ToSnapshotName"]))]
     to: String,
     /// Compare only keys with this prefix. Write any byte as \xNN
     #[arg(long)]

@@ -16,7 +16,7 @@ use crate::{
     client::{Client, unless_refused},
     duration::{ago, format_rounded},
     external::is_external,
-    output::{format_bytes, terminal::count_with_noun},
+    output::{Ui, format_bytes, terminal::count_with_noun},
 };
 
 /// A key count that is older than this is left out.
@@ -70,10 +70,11 @@ pub(super) fn labelled_lines(client: &Client, found: &StatusResponses) -> Result
     lines.extend(why_off.map(|archive| ("", vec![ui.with_names(&archive.message)])));
     if let Some(recovery) = &recovery {
         let is_summarized = recovery.newest.is_some() && recovery.state != "serving";
-        let summary = is_summarized.then(|| recovery.summary.clone());
-        let omissions = recovery.omissions.iter().map(|omission| omission.message.clone());
-        let sentences = summary.into_iter().chain(omissions).chain(stale_archive_notice(recovery));
-        lines.extend(sentences.map(|text| ("", vec![ui.with_names(&ui.localize_times(&text))])));
+        let summary = is_summarized.then(|| ui.localize_times(&recovery.summary, recovery.summary_spans.as_deref()));
+        let omissions =
+            recovery.omissions.iter().map(|one| ui.localize_times(&one.message, one.message_spans.as_deref()));
+        let sentences = summary.into_iter().chain(omissions).chain(stale_archive_notice(ui, recovery));
+        lines.extend(sentences.map(|text| ("", vec![ui.with_names(&text)])));
     }
     Ok(lines)
 }
@@ -194,10 +195,12 @@ fn archive_fact(recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
 }
 
 /// A sentence if the service has not listed the archive lately. It normally does so every hour.
-fn stale_archive_notice(recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
+fn stale_archive_notice(ui: &Ui, recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
     let is_old = |at: Timestamp| Timestamp::now().duration_since(at).as_hours() >= 2;
     let at = &recovery.checked_at;
-    at.parse().is_ok_and(is_old).then(|| format!("The archive was last found in storage at {at}."))
+    at.parse()
+        .is_ok_and(is_old)
+        .then(|| format!("The archive was last found in storage at {}.", ui.format_precise_time(at)))
 }
 
 #[cfg(test)]

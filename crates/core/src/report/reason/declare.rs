@@ -25,6 +25,15 @@ macro_rules! facts {
                 }
             }
 
+            /// The times that its text contains, apart from those in quotes from other programs.
+            #[allow(clippy::match_same_arms, reason = "each fact has its own arm")]
+            pub fn times(&self) -> Vec<jiff::Timestamp> {
+                let values: Vec<&dyn Value> = match self {
+                    $(Self::$name $({ $($field),+ })? => vec![$($($field as &dyn Value),+)?],)+
+                };
+                values.into_iter().flat_map(Value::times).collect()
+            }
+
             /// Its text in English.
             pub fn english(&self) -> String {
                 match self {

@@ -5,13 +5,18 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{Holder, Reason};
+use super::{Fact, Holder, Reason};
 use crate::{EtcdVersion, base::presence::Doubt};
 
 /// A value that can appear in the text of a fact.
 pub(super) trait Value {
     fn english(&self) -> String;
     fn chinese(&self) -> String;
+
+    /// The times that its text contains.
+    fn times(&self) -> Vec<Timestamp> {
+        Vec::new()
+    }
 }
 
 /// Takes a field out of a stored fact. A missing field counts as null.
@@ -44,6 +49,10 @@ impl Value for Timestamp {
 
     fn chinese(&self) -> String {
         self.english()
+    }
+
+    fn times(&self) -> Vec<Timestamp> {
+        vec![*self]
     }
 }
 
@@ -98,6 +107,10 @@ impl Value for Reason {
     fn chinese(&self) -> String {
         Self::chinese(self)
     }
+
+    fn times(&self) -> Vec<Timestamp> {
+        self.facts().iter().flat_map(Fact::times).collect()
+    }
 }
 
 impl Value for Holder {
@@ -119,6 +132,13 @@ impl Value for Holder {
 }
 
 impl Value for Doubt {
+    fn times(&self) -> Vec<Timestamp> {
+        match self {
+            Self::Unobserved { since, .. } | Self::Terminating { since } => vec![*since],
+            Self::Unreadable { .. } | Self::Unconfirmed | Self::Displaced { .. } => Vec::new(),
+        }
+    }
+
     fn english(&self) -> String {
         self.to_string()
     }

@@ -29,8 +29,12 @@ fn restorable(state: &str, source: &str, is_blocked: bool) -> Recovery {
         revision: 21,
         time: "2026-01-02T09:30:00Z".to_owned(),
     };
-    let gap =
-        EtcdRecoveryOmission { kind: "gap".to_owned(), message: "a segment is missing".to_owned(), blocking: true };
+    let gap = EtcdRecoveryOmission {
+        kind: "gap".to_owned(),
+        message: "a segment is missing".to_owned(),
+        message_spans: None,
+        blocking: true,
+    };
     let omissions = Vec::from_iter(is_blocked.then_some(gap));
     Recovery { state: state.to_owned(), newest: Some(newest), omissions, ..Default::default() }
 }

@@ -21,7 +21,7 @@ use cetcd_core::{
     },
 };
 use cetcd_rules::{
-    backups::restorable::{Cluster, Omission, Restorable, RestorePoint, Sources, State},
+    backups::restorable::{Cluster, Omission, OmissionCause, Restorable, RestorePoint, Sources, State},
     diagnosis::restore_step,
 };
 
@@ -29,6 +29,7 @@ use super::catalogue::{SnapshotListing, supersedes};
 use crate::{
     Context, Handler, Service, dry_run,
     handlers::{archive::to_api_span, lookup::format_api_time},
+    spans,
     steps::{SuggestionExt, to_api_restore_step},
 };
 
@@ -219,11 +220,17 @@ impl Handler<DescribeEtcdRecovery> for Service {
             // The members that are starting still have those writes.
             found.omissions.retain(|omission| omission.is_blocking || omission.kind() != "later_writes");
         }
-        let omission = |omission: &Omission| EtcdRecoveryOmission {
-            kind: omission.kind().to_owned(),
-            message: context.language.select(omission.text()),
-            blocking: omission.is_blocking,
+        let omission = |omission: &Omission| {
+            let message = context.language.select(omission.text());
+            let time = if let OmissionCause::Conflict(other) = &omission.cause { Some(other.time()) } else { None };
+            EtcdRecoveryOmission {
+                kind: omission.kind().to_owned(),
+                message_spans: spans::of_time(&message, time, 0),
+                message,
+                blocking: omission.is_blocking,
+            }
         };
+        let summary = context.language.select(found.summary());
         let state = match found.state {
             State::Serving => "serving",
             State::RolledBack | State::Lost => "lost",
@@ -231,7 +238,8 @@ impl Handler<DescribeEtcdRecovery> for Service {
         };
         Ok(DescribeEtcdRecoveryResponse {
             state: state.to_owned(),
-            summary: context.language.select(found.summary()),
+            summary_spans: spans::of_time(&summary, found.newest.as_ref().map(RestorePoint::time), 0),
+            summary,
             newest: found.newest.as_ref().map(to_api_recovery_point),
             latest: found.latest().map(to_api_recovery_point),
             needs_accept_loss: found.needs_acceptance(),

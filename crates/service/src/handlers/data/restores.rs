@@ -18,7 +18,7 @@ use cetcd_core::{
 use cetcd_history::Cursor;
 
 use super::history::{format_time_millis, parse_period};
-use crate::Service;
+use crate::{Service, spans};
 
 /// The timeout for the store. It is short because history also works without the record.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -114,12 +114,14 @@ impl RestoreLog {
 
             let newer = response.changes.iter().take_while(|change| !follows(&change.timeline, change.first_revision));
             let position = newer.count() as u64;
+            let summary = language.select(summarize(restore));
             response.restores.push(EtcdPastRestore {
                 position,
                 time: format_time_millis(restore.at),
                 snapshot_name: restore.snapshot.clone(),
                 revision: restore.data_revision,
-                summary: language.select(summarize(restore)),
+                summary_spans: spans::of_time(&summary, restore.moment, 3),
+                summary,
             });
         }
     }

@@ -34,6 +34,7 @@ use crate::{
     Context, Handler, Service,
     changes::admission::{Intent, Rescue},
     handlers::lookup::format_api_time,
+    spans,
     states::refusal::being_restored,
     steps::SuggestionExt,
 };
@@ -166,7 +167,7 @@ fn is_under_way(instance: &Instance, status: &Status) -> bool {
 
 /// Describes the loss as the controller last recorded it, and the effect of a recovery.
 fn recovery_response(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
-    let reason = context.localized_reason(&describe_quorum_loss(instance, status));
+    let reason = describe_quorum_loss(instance, status);
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
         _ if status.and_then(Status::recovery_failure).is_some() => (false, &[], None),
         None | Some(QuorumState::Held) => (false, &[], None),
@@ -183,7 +184,8 @@ fn recovery_response(context: &Context, instance: &Instance, status: Option<&Sta
     };
     RecoverEtcdInstanceResponse {
         recoverable,
-        reason,
+        reason: context.localized_reason(&reason),
+        reason_spans: Some(spans::of_reason(&reason, context.language)),
         survivors: Some(survivors.iter().map(survivor).collect()),
         archive_until: None,
         needs_accept_loss: Some(status.is_some_and(|status| host_faults::needs_accept_loss(instance, status))),

@@ -27,7 +27,7 @@ use cetcd_core::{
 use cetcd_store::events;
 use jiff::{RoundMode, TimestampRound, Unit};
 
-use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::paginate};
+use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::paginate, spans};
 
 /// The default and the largest page size.
 const DEFAULT_PAGE_SIZE: usize = 50;
@@ -146,6 +146,9 @@ fn to_api_event(context: &Context, id: &InstanceId, name: String, event: Event) 
     let member = event_member_name(id, &event);
     let whole = TimestampRound::new().smallest(Unit::Millisecond).mode(RoundMode::Trunc);
     let in_millis = |at: jiff::Timestamp| at.round(whole).unwrap_or(at).to_string();
+    let message = text::message(context.language, &event, &member);
+    let empty = Reason::default();
+    let reason = if has_outdated_reason(&event) { &empty } else { &event.reason };
     EtcdEvent {
         event_id: name,
         time: in_millis(event.at),
@@ -153,9 +156,11 @@ fn to_api_event(context: &Context, id: &InstanceId, name: String, event: Event) 
         count: event.times.map(u64::from),
         kind: event.kind.as_str().to_owned(),
         level: event.level.as_str().to_owned(),
-        message: text::message(context.language, &event, &member),
-        reason: if has_outdated_reason(&event) { String::new() } else { context.localized_reason(&event.reason) },
+        message_spans: spans::of_time(&message, event.since, 0),
+        message,
+        reason: context.localized_reason(reason),
         reason_is_pause: Some(event.reason.is_pause()),
+        reason_spans: Some(spans::of_reason(reason, context.language)),
         member,
         task_id: event.task.unwrap_or_default(),
     }

@@ -34,7 +34,7 @@ use cetcd_rules::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{alarms::alarm_states, shared_hosts::shared_hosts};
-use crate::{Context, Handler, Service, changes::ownership, handlers::lookup::format_api_time, steps};
+use crate::{Context, Handler, Service, changes::ownership, handlers::lookup::format_api_time, spans, steps};
 
 impl Handler<DescribeEtcdHealth> for Service {
     /// Until the controller's first observation, an instance's health is unknown and it is not reported as healthy.
@@ -107,8 +107,9 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 trouble: context.language.select(title),
                 reason: context.localized_reason(&cause),
                 reason_is_pause: Some(cause.is_pause()),
+                reason_spans: Some(spans::of_reason(&cause, context.language)),
                 next_command: step.as_ref().map(|step| step.command(&instance.id)).unwrap_or_default(),
-                next_step: step.map(|step| steps::to_api_next_step(&step, "", context.language)),
+                next_step: step.map(|step| steps::to_api_next_step(&step, "", "", context.language)),
                 last_backup_at: self
                     .restorable_from_records(&instance.id)
                     .newest
@@ -230,6 +231,7 @@ fn describe_activity(context: &Context, activity: &Activity) -> EtcdActivity {
         waiting: activity.waits,
         reason: context.localized_reason(&activity.reason),
         reason_is_pause: Some(activity.reason.is_pause()),
+        reason_spans: Some(spans::of_reason(&activity.reason, context.language)),
         since: format_api_time(activity.since),
     }
 }
@@ -261,9 +263,10 @@ fn to_api_condition(
         caused_by: cause.map(|cause| cause.kind.as_str().to_owned()),
         reason: context.localized_reason(&condition.reason),
         reason_is_pause: Some(condition.reason.is_pause()),
+        reason_spans: Some(spans::of_reason(&condition.reason, context.language)),
         since: format_api_time(condition.since),
         next_step: (!condition.holds)
-            .then(|| steps::to_api_next_step(&first_step(instance, main, diagnosis), &advice, context.language)),
+            .then(|| steps::to_api_next_step(&first_step(instance, main, diagnosis), &advice, "", context.language)),
         advice: if condition.holds { String::new() } else { advice },
     }
 }

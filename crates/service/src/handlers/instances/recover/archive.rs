@@ -57,6 +57,7 @@ impl Service {
                 "归档比所有幸存成员都新，因此将原地恢复归档，直至日志索引 {index}。{until} 之后确认的写入可能丢失。各成员的数据将被隔离。"
             )
         };
+        response.reason_spans = None;
         response.archive_until = Some(until);
         for survivor in response.survivors.iter_mut().flatten() {
             survivor.chosen = false;

@@ -38,6 +38,7 @@ impl Service {
         Ok(Some(RecoverEtcdInstanceResponse {
             recoverable: false,
             reason: context.language.select(reason),
+            reason_spans: None,
             ..recovery_response(context, &instance, Some(&status))
         }))
     }
