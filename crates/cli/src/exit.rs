@@ -39,6 +39,16 @@ impl Exit {
         (Self::Differs, "`diff` or `--exit-code` found differences, `apply` left some, or a `doctor` check failed"),
     ];
 
+    /// The code of an error as JSON, if the API gave none.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Usage => "Usage",
+            Self::NotFound => "ResourceNotFound",
+            Self::Unreachable => "Unreachable",
+            Self::Done | Self::Failed | Self::Refused | Self::Differs => "Failed",
+        }
+    }
+
     /// The code of an error.
     pub fn from_error(error: &anyhow::Error) -> Self {
         match error.downcast_ref() {

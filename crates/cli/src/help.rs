@@ -12,7 +12,7 @@ use super::{
     Arguments, Exit, Global,
     client::Client,
     declaration::{Common, Group, InstanceName},
-    guesses, names,
+    failure, guesses, names,
     output::Ui,
     values,
 };
@@ -100,9 +100,17 @@ pub fn parse(root: &Command, explain: impl Fn(&[OsString]) -> Option<String>) ->
         let arguments: Vec<_> = std::env::args_os().skip(1).collect();
         if let Some(advice) = error.use_stderr().then(|| explain(&arguments)).flatten() {
             Ui::default().note(format_args!("{advice}"));
+            failure::report_usage(&advice, &arguments);
             std::process::exit(Exit::Usage as i32);
         }
-        values::explain(error).exit()
+
+        let error = values::explain(error);
+        // A closed stream is no reason for another exit code.
+        let _ = error.print();
+        if error.use_stderr() {
+            failure::report_usage(&error.to_string(), &arguments);
+        }
+        std::process::exit(error.exit_code())
     });
     let parsed = Arguments::from_arg_matches(&matches)
         .and_then(|arguments| Ok(Arguments { global: Global::from_matches(&matches)?, ..arguments }));

@@ -86,11 +86,17 @@ pub fn main(commit: Option<&'static str>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
+    let code = failure::code(&error);
     refusal::rewrite_error_with_flags(&mut error, &invoked);
     global.ui.note(format_args!("cetcd: {}", failure::message(&error, &global, &invoked)));
     permissions::suggest_sudo(&global.ui, &error, &global.data_dir());
     shutdown::suggest_start(&global, &error);
-    Exit::from_error(&error).into()
+
+    let exit = Exit::from_error(&error);
+    if global.output == output::Format::Json && exit != Exit::Done {
+        global.ui.note_json(&failure::to_json(&error, &code));
+    }
+    exit.into()
 }
 
 fn run(global: &Global, command: &Command, invoked: &Invocation<'_>) -> Result<()> {

@@ -98,6 +98,12 @@ impl Ui {
         let _ = writeln!(io::stderr().lock(), "{message}");
     }
 
+    /// Prints one line of JSON on stderr. Unlike a message, it keeps the IDs of instances.
+    pub fn note_json(&self, data: &Value) {
+        self.erase_progress();
+        let _ = writeln!(io::stderr().lock(), "{}", printable(&data.to_string()));
+    }
+
     /// Prints a warning, unless one about the same subject was printed before.
     pub fn warn_once(&self, subject: &'static str, text: fmt::Arguments<'_>) {
         let is_first = self.state().warned.insert(subject);
