@@ -69,7 +69,7 @@ pub fn code(error: &anyhow::Error) -> String {
 /// Reports a command line that cannot be parsed as JSON too, if its `words` ask for that.
 pub fn report_usage(message: &str, words: &[OsString]) {
     if asks_for_json(words) {
-        let error = UsageError(message.trim_end().to_owned()).into();
+        let error = anyhow::Error::from(UsageError(message.trim_end().to_owned()));
         Ui::default().note_json(&to_json(&error, Exit::Usage.name()));
     }
 }

@@ -28,6 +28,13 @@ pub fn rewrite_error_with_flags(error: &mut anyhow::Error, invoked: &Invocation<
     }
 }
 
+/// Replaces only the parameters, in a refusal that a command reports itself and does not fail with.
+pub fn rewrite_parameters(error: &mut anyhow::Error, invoked: &Invocation<'_>) {
+    if let Some(Error::Refused { message, spans, .. }) = error.downcast_mut() {
+        *message = spans::replace(message, flags(spans, invoked));
+    }
+}
+
 /// The replacements that show parameters and durations as the user typed them.
 fn flags<'a>(spans: &'a [EtcdTextSpan], invoked: &Invocation<'_>) -> Vec<Replacement<'a>> {
     if invoked.declared::<Refusals>().is_some() {
@@ -65,7 +72,8 @@ fn show_duration(number: &str, typed: &str) -> Option<String> {
     Some(format!("`{typed}` ({number} {unit})"))
 }
 
-/// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`. Prefers one that was typed.
+/// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`. Prefers one that was typed, and
+/// then the most specific one.
 fn argument_for<'a>(path: &str, invoked: &Invocation<'a>) -> Option<&'a Arg> {
     // A message may quote a value that is spelled like a parameter.
     if typed_values(invoked).any(|value| value == path) {
@@ -76,8 +84,9 @@ fn argument_for<'a>(path: &str, invoked: &Invocation<'a>) -> Option<&'a Arg> {
     let arguments = || invoked.command().get_arguments();
     let is_typed = |argument: &Arg| invoked.is_on_command_line(argument.get_id().as_str());
     let declaring = |parameter: &str| {
-        let declares = |argument: &&Arg| argument.get::<Parameters>().is_some_and(|all| all.0.contains(&parameter));
-        arguments().filter(declares).min_by_key(|argument| !is_typed(argument))
+        let declared = |argument: &Arg| argument.get::<Parameters>().map(|all| all.0).unwrap_or_default();
+        let candidates = arguments().filter(|argument| declared(argument).contains(&parameter));
+        candidates.min_by_key(|argument| (!is_typed(argument), declared(argument).len()))
     };
     let with_id = |id: &str| arguments().find(|argument| argument.get_id() == id);
     let argument = declaring(path).or_else(|| declaring(name)).or_else(|| with_id(&snake_case(name)))?;
@@ -127,6 +136,7 @@ mod tests {
             ("cetcd restore a b --new c --vpc x", "NewInstance.VpcId", "--vpc"),
             ("cetcd backup-policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
             ("cetcd create a --subnet x", "ServiceSubnetId", "--subnet"),
+            ("cetcd create a --subnet x --service-subnet y", "ServiceSubnetId", "--service-subnet"),
             ("cetcd create a --size 2 --json {}", "Size", "--size"),
         ] {
             assert_eq!(reworded(line, &format!("Size `{parameter}` x")), format!("Size `{argument}` x"), "{line}");

@@ -31,7 +31,7 @@ use crate::{
     client_needs::{self, Connection},
     commands::credentials::{self, CredentialsDir, describe_foreign_certificate, describe_other_users_login},
     confirm,
-    declaration::{CalledElsewhere, InstanceName, Rare},
+    declaration::{CalledElsewhere, InstanceName, Parameters, Rare},
     key_text::Escaped,
     output::{Format, Ui, inform, one_line},
 };
@@ -53,6 +53,7 @@ pub struct Grant {
     id: String,
     /// Name of the etcd user and of its role. If they exist, they keep their other roles and permissions
     #[arg(value_parser = crate::arguments::parse_trimmed)]
+    #[arg(add = Parameters(&["CommonName"]))]
     user: String,
     /// Allow reading the keys with this prefix (repeatable)
     #[arg(long, value_name = "PREFIX", group = "prefixes", value_parser = parse_prefix)]

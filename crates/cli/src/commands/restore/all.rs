@@ -208,7 +208,7 @@ impl Target {
                 (Outcome::WouldRestore, latest.as_ref().map(recovery::describe_point).unwrap_or_default())
             }
             Err(mut error) => {
-                refusal::rewrite_error_with_flags(&mut error, invoked);
+                refusal::rewrite_parameters(&mut error, invoked);
                 (Outcome::Failed, format!("{error:#}").replace('\n', " "))
             }
         };

@@ -21,7 +21,7 @@ use cetcd_core::{
     desired::task::TaskState,
     report::{
         event::{EventKind, Level},
-        reason::Fact,
+        reason::{Fact, Reason},
     },
 };
 use cetcd_store::events;
