@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
+import { ApiError, resultOf } from '../src/api/client'
 import { type Language, type Translate, translate, translateWord } from '../src/i18n'
 import { adviceOf, capitalized, isUnobserved, problemTitle, reasonLines } from '../src/pages/health'
 
@@ -10,10 +11,19 @@ const translator = (language: Language) =>
   })
 const [en, zh] = [translator('en'), translator('zh')]
 const members = (...statuses: string[]) => statuses.map((Status) => ({ Name: '', Zone: '', Version: '', Status }))
+const span = (Kind: string, text: string, words: string) => {
+  const Start = Array.from(text.slice(0, text.indexOf(words))).length
+  return { Kind, Start, End: Start + Array.from(words).length, Value: '' }
+}
 
 test('advice keeps its commands and loses the remarks about actions', () => {
   const Advice = 'Run `cetcd recover a` (RecoverEtcdInstance). It (also) shows.'
-  const NextStep = { Kind: 'recover', TaskId: null, Restore: null, Phrase: '', Remark: ' (RecoverEtcdInstance)' }
+  const NextStep = {
+    Kind: 'recover',
+    Phrase: '',
+    Remark: '',
+    Spans: [span('remark', Advice, ' (RecoverEtcdInstance)')],
+  }
   expect(adviceOf({ Advice, NextStep })).toBe('Run `cetcd recover a`. It (also) shows.')
   expect(adviceOf({ Advice, NextStep: null })).toBe(Advice)
 })
@@ -30,15 +40,35 @@ test('a problem counts the members that are down', () => {
 test('an unknown condition still gets a title', () =>
   expect(problemTitle(en, 'Unheard')).toBe('The Unheard check failed'))
 
-test('a reason has one sentence per line and does not repeat its title', () => {
-  expect(reasonLines('etcd v3.5.9 exited. Quorum requires 2 members')).toBe(
-    'etcd v3.5.9 exited.\nQuorum requires 2 members',
+test('a reason has one fact per line in any wording, and does not repeat its title', () => {
+  const lines = (Reason: string, facts: string[], title = '') =>
+    reasonLines({ Reason, ReasonSpans: facts.map((fact) => span('sentence', Reason, fact)) }, title)
+  expect(
+    lines('etcd v3.5.9 exited. Quorum requires 2 members', ['etcd v3.5.9 exited', 'Quorum requires 2 members']),
+  ).toBe('etcd v3.5.9 exited.\nQuorum requires 2 members')
+  expect(lines('1 is down. Member 1 exited', ['1 is down', 'Member 1 exited'], '1 is down')).toBe('Member 1 exited')
+  expect(lines('无法写入。成员 1 未运行', ['无法写入', '成员 1 未运行'])).toBe('无法写入。\n成员 1 未运行')
+  expect(lines('ask Dr. No 😀; then wait', ['ask Dr. No 😀', 'then wait'])).toBe('Ask Dr. No 😀;\nthen wait')
+  expect(lines('', [])).toBe('')
+})
+
+test('a refusal names its parameters in any wording', () => {
+  const refusal = (Message: string, Spans?: unknown) => () =>
+    resultOf({
+      status: 200,
+      fields: { Response: { RequestId: '1', Error: { Code: 'OperationDenied', Message, Spans } } },
+    })
+  const needsAcceptance = (refused: () => unknown) => {
+    try {
+      return refused()
+    } catch (error) {
+      return error instanceof ApiError && error.hasParameter('AcceptLoss')
+    }
+  }
+  expect(needsAcceptance(refusal('Give it up.', [{ Kind: 'parameter', Start: 0, End: 10, Value: 'AcceptLoss' }]))).toBe(
+    true,
   )
-  expect(reasonLines('1 of 3 members is down. Member 1 is not running', '1 of 3 members is down')).toBe(
-    'Member 1 is not running',
-  )
-  expect(reasonLines('无法写入。成员 1 未运行')).toBe('无法写入。\n成员 1 未运行')
-  expect(reasonLines('')).toBe('')
+  expect(needsAcceptance(refusal('The snapshot AcceptLoss is damaged.'))).toBe(false)
 })
 
 test('members with a stale status are not counted as down', () => {

@@ -7,7 +7,7 @@ import { type Fields, fetchReply, isObject, NetworkError, type Reply, rethrowAs 
 import { CHANGES, SERVICE_OF, VERSIONS } from './services.gen'
 import { sign, type Signature } from './sign'
 import { timeoutOf } from './timeouts'
-import type { Actions } from './types'
+import type { Actions, EtcdTextSpan } from './types'
 
 const CONTENT_TYPE = 'application/json'
 
@@ -21,6 +21,7 @@ export class ApiError extends Error {
     readonly code: string,
     message: string,
     readonly requestId: string,
+    private readonly spans: EtcdTextSpan[] = [],
   ) {
     super(message)
     this.name = 'ApiError'
@@ -40,6 +41,11 @@ export class ApiError extends Error {
   /** A policy or a setting of the server refuses the request. */
   get isUnauthorized(): boolean {
     return this.code.split('.').includes('UnauthorizedOperation')
+  }
+
+  /** Whether the refusal is about this parameter, or suggests it. */
+  hasParameter(path: string): boolean {
+    return this.spans.some(({ Kind, Value }) => Kind === 'parameter' && Value === path)
   }
 
   get isGone(): boolean {
@@ -178,7 +184,8 @@ export function resultOf({ status, fields }: Pick<Reply, 'status' | 'fields'>): 
 
   const error = response['Error']
   if (isObject(error) && typeof error['Code'] === 'string' && typeof error['Message'] === 'string') {
-    throw new ApiError(error['Code'], error['Message'], response['RequestId'])
+    const spans = Array.isArray(error['Spans']) ? error['Spans'] : []
+    throw new ApiError(error['Code'], error['Message'], response['RequestId'], spans)
   }
   if (error !== undefined || status !== 200) throw new NetworkError({ status })
 

@@ -68,6 +68,7 @@ export interface EtcdActivity {
   Waiting: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
 }
 
@@ -250,6 +251,7 @@ export interface EtcdCondition {
   Holds: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
   Advice: string
   NextStep?: EtcdNextStep | null
@@ -285,6 +287,7 @@ export interface EtcdEvent {
   Message: string
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Member: string
   TaskId: string
 }
@@ -297,6 +300,7 @@ export interface EtcdHealthSummary {
   Trouble: string
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   NextCommand: string
   NextStep?: EtcdNextStep | null
   LastBackupAt?: string | null
@@ -474,6 +478,14 @@ export interface EtcdNextStep {
   Restore?: EtcdRestoreStep | null
   Phrase: string
   Remark: string
+  Spans?: EtcdTextSpan[] | null
+}
+
+export interface EtcdTextSpan {
+  Kind: string
+  Start: number
+  End: number
+  Value: string
 }
 
 export interface EtcdOption {

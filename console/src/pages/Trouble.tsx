@@ -14,7 +14,7 @@ export function Trouble({ summary, children }: { summary: EtcdHealthSummary; chi
     <div className="trouble" data-trouble={summary.InstanceId} data-severity={summary.Severity}>
       <strong>{capitalized(summary.Trouble)}</strong>
       <div className="cause small">
-        <Reason of={summary} text={reasonLines(summary.Reason)} />
+        <Reason of={summary} text={reasonLines(summary)} />
       </div>
       <div className="inline">
         {children}

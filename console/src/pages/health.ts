@@ -1,6 +1,6 @@
 // How problems are worded on the page. The titles match those of the CLI and the server.
 
-import type { EtcdCondition, EtcdMember } from '../api/types'
+import type { EtcdCondition, EtcdMember, EtcdTextSpan } from '../api/types'
 import type { Translate } from '../i18n'
 
 /** States the problem of a failing condition. `members` are those of its instance. */
@@ -21,15 +21,27 @@ export function capitalized(text: string): string {
   return /^c?etcd/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1)
 }
 
-/** Puts each sentence of a reason on its own line, and leaves out a sentence that only repeats `title`. */
-export function reasonLines(reason: string, title = ''): string {
-  const sentences = capitalized(reason).split(/(?<=\.) (?=[A-Z])|(?<=。)/)
-  return sentences.filter((sentence) => sentence.replace(/[.。]$/, '') !== title).join('\n')
+/** Puts each fact of a reason on its own line, and leaves out one that only repeats `title`. */
+export function reasonLines(of: { Reason: string; ReasonSpans?: EtcdTextSpan[] | null }, title = ''): string {
+  // Spans count code points, and a string's indexes do not.
+  const letters = Array.from(capitalized(of.Reason))
+  const facts = of.ReasonSpans?.filter(({ Kind }) => Kind === 'sentence') ?? []
+  if (facts.length === 0) return letters.join('')
+
+  const part = (start: number, end?: number) => letters.slice(start, end).join('')
+  const lines = facts.map(({ Start, End }, index) =>
+    part(Start, End) === title ? '' : part(Start, facts[index + 1]?.Start).trimEnd(),
+  )
+  return lines.filter(Boolean).join('\n')
 }
 
 /** Returns the advice of a condition without its remark for callers of the API. */
 export function adviceOf({ Advice, NextStep }: Pick<EtcdCondition, 'Advice' | 'NextStep'>): string {
-  return Advice.replace(NextStep?.Remark ?? '', '')
+  const remark = NextStep?.Spans?.find(({ Kind }) => Kind === 'remark')
+  if (!remark) return Advice
+
+  const isKept = (_letter: string, at: number) => at < remark.Start || at >= remark.End
+  return Array.from(Advice).filter(isKept).join('')
 }
 
 /** Whether the members' statuses are too old to count. The server then reports running members as `Unknown`. */

@@ -128,7 +128,7 @@ export function useSourceChoice(id: string, preset: Preset): Choice {
     </>
   )
   const onRefusal = (failure: unknown) => {
-    if (!(failure instanceof ApiError && failure.message.includes('AcceptLoss'))) return
+    if (!(failure instanceof ApiError && failure.hasParameter('AcceptLoss'))) return
     setWasRefused(true)
     setAccepts(false)
     void retry()

@@ -217,7 +217,7 @@ function ConditionRow({ condition, onlyAdvice = false }: ConditionRowProps) {
   const failing = isPlanned ? 'busy' : 'bad'
   const problem = condition.Title ? capitalized(condition.Title) : problemTitle(t, condition.Type, members)
   const title = condition.Holds ? t.word('condition', condition.Type) : problem
-  const reason = reasonLines(condition.Reason, title)
+  const reason = reasonLines(condition, title)
   return (
     <li className={condition.Holds || isPlanned ? 'condition' : 'condition condition-bad'} data-condition={condition.Type}>
       {!onlyAdvice && (

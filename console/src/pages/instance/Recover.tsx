@@ -63,7 +63,7 @@ export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
           <p>{t('recover.others')}</p>
         </>
       )}
-      {report.data && <p className="pre small"><Prose text={reasonLines(report.data.Reason)} /></p>}
+      {report.data && <p className="pre small"><Prose text={reasonLines(report.data)} /></p>}
       {survivors.length > 0 && (
         <Table
           rows={survivors}
