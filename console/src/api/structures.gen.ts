@@ -105,8 +105,6 @@ export interface EtcdAuditDropped {
 }
 
 export interface EtcdAuditRecord {
-  KeyName?: string | null
-  KeyIsPrefix?: boolean | null
   Time: string
   Action: string
   Outcome: string
@@ -128,6 +126,8 @@ export interface EtcdAuditRecord {
   Withheld?: boolean | null
   ActorName?: string | null
   InstanceName?: string | null
+  KeyName?: string | null
+  KeyIsPrefix?: boolean | null
 }
 
 export interface EtcdAutoCompactionSettings {
@@ -231,14 +231,6 @@ export interface EtcdChange {
   RolledBack?: boolean | null
 }
 
-export interface EtcdPastRestore {
-  Position: number
-  Time: string
-  SnapshotName: string
-  Revision: number
-  Summary: string
-}
-
 export interface EtcdClient {
   Address?: string | null
   Connections: number
@@ -336,6 +328,13 @@ export interface EtcdImportWarning {
   Message: string
 }
 
+export interface EtcdImportedKeys {
+  SkippedKeys: string[]
+  Revisions: number[]
+  ChangeId?: string | null
+  KeyCount: number
+}
+
 export interface EtcdKey {
   Key: string
   Encoded: string
@@ -370,6 +369,11 @@ export interface EtcdKeyChange {
   LeaseId?: string | null
   Value?: EtcdValue | null
   Previous?: EtcdValue | null
+}
+
+export interface EtcdKeyDeletion {
+  Key: string
+  ModRevision: number
 }
 
 export interface EtcdKeyDifference {
@@ -497,6 +501,14 @@ export interface EtcdOwner {
   Namespace: string
   Name?: string | null
   Retained: boolean
+}
+
+export interface EtcdPastRestore {
+  Position: number
+  Time: string
+  SnapshotName: string
+  Revision: number
+  Summary: string
 }
 
 export interface EtcdPeerCredentials {

@@ -9,17 +9,22 @@ mod environment;
 mod language;
 pub mod limits;
 mod pem;
+mod size;
 mod source;
 mod syntax;
 mod toml;
 mod value;
+pub mod yaml;
 
 pub use chunks::Chunks;
 pub use encoding::decode;
 pub use environment::{AssignmentError, Environment};
 pub use language::{Language, Text};
 pub use pem::{normalize_pem, read_pem};
+pub use size::format_bytes;
 pub use source::{TextError, read, read_from, read_line_from};
 pub use syntax::{describe_confusable, explain_syntax};
 pub use toml::read_toml;
-pub use value::{PathError, expand_path, is_invisible, normalize_keyword, reveal_invisible, split_list, trim};
+pub use value::{
+    PathError, expand_path, is_invisible, non_empty_env_var, normalize_keyword, reveal_invisible, split_list, trim,
+};
