@@ -248,11 +248,11 @@ def test_unknown_parameter_leads_to_no_write_as_root(server, orders, parameter, 
     assert cetcd(server, "ctl", orders, "--", "get", parameter) == ""
 
 
-def test_with_json_the_last_line_of_stderr_is_the_error(server):
+def test_with_json_the_last_line_of_stderr_is_the_error(server, version):
     def failure(*words, code):
         return json.loads(cetcd(server, *words, "-o", "json", code=code).splitlines()[-1])
 
-    refused = failure("create", "even", "--size", "2", code=3)
+    refused = failure("create", "even", "--size", "2", "--version", version, code=3)
     assert refused["Error"]["Code"].startswith("InvalidParameter") and refused["RequestId"]
     assert "`--size`" in refused["Error"]["Message"]
     assert failure("list", "--no-such-flag", code=2)["Error"]["Code"] == "Usage"
