@@ -68,6 +68,7 @@ export interface EtcdActivity {
   Waiting: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
 }
 
@@ -242,6 +243,7 @@ export interface EtcdCondition {
   Holds: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
   Advice: string
   NextStep?: EtcdNextStep | null
@@ -277,6 +279,7 @@ export interface EtcdEvent {
   Message: string
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Member: string
   TaskId: string
 }
@@ -289,6 +292,7 @@ export interface EtcdHealthSummary {
   Trouble: string
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   NextCommand: string
   NextStep?: EtcdNextStep | null
   LastBackupAt?: string | null
@@ -478,6 +482,14 @@ export interface EtcdNextStep {
   Restore?: EtcdRestoreStep | null
   Phrase: string
   Remark: string
+  Spans?: EtcdTextSpan[] | null
+}
+
+export interface EtcdTextSpan {
+  Kind: string
+  Start: number
+  End: number
+  Value: string
 }
 
 export interface EtcdOption {

@@ -2,7 +2,11 @@
 
 use std::fmt::Display;
 
-use crate::{ActionInfo, Code, Language, Text, structures::EtcdNextStep, text};
+use crate::{
+    ActionInfo, Code, Language, Text, parameter_name,
+    structures::{EtcdNextStep, EtcdTextSpan},
+    text,
+};
 
 /// Makes an [`Error`] from a variant of [`Code`] and the arguments of [`text!`](cetcd_text::text).
 ///
@@ -49,6 +53,13 @@ fn sanitize_path(path: impl Display) -> String {
 
 fn sanitize_and_truncate(text: impl Display, characters: usize) -> String {
     text.to_string().chars().filter(|c| !c.is_control()).take(characters).collect()
+}
+
+/// The flag that a message gives for a parameter, if its parentheses begin at the byte `start`.
+fn flag_in_parentheses(text: &str, start: usize, language: Language) -> Option<EtcdTextSpan> {
+    let (open, close) = language.select(Text::new((" (`", "`)"), ("（`", "`）")));
+    let (flag, rest) = text[start..].strip_prefix(open)?.split_once(close)?;
+    flag.starts_with("--").then(|| EtcdTextSpan::new(EtcdTextSpan::FLAG, text, start..text.len() - rest.len(), flag))
 }
 
 impl Error {
@@ -98,13 +109,33 @@ impl Error {
 
     /// Appends sentences to the text.
     #[must_use]
-    pub fn with_appended_text(self, Text { en, zh }: Text) -> Self {
-        Self { text: Text::new(format!("{} {en}", self.text.en), format!("{}{zh}", self.text.zh)), ..self }
+    pub fn with_appended_text(self, more: Text) -> Self {
+        Self { text: self.text.followed_by(more), ..self }
     }
 
     /// The steps that the text suggests.
     pub fn next_steps(&self, language: Language) -> impl Iterator<Item = &EtcdNextStep> {
         self.steps.iter().map(move |step| language.select(step.as_ref()))
+    }
+
+    /// The parameters and numbers that the text quotes. In every message, they are inline code.
+    pub fn spans(&self, language: Language) -> Vec<EtcdTextSpan> {
+        let text = self.message(language);
+        let backticks: Vec<usize> = text.match_indices('`').map(|(at, _)| at).collect();
+
+        let mut spans = Vec::new();
+        for pair in backticks.chunks_exact(2) {
+            let (open, close) = (pair[0], pair[1]);
+            let code = &text[open + 1..close];
+            if parameter_name(code).is_some() {
+                spans.push(EtcdTextSpan::new(EtcdTextSpan::PARAMETER, text, open + 1..close, code));
+                spans.extend(flag_in_parentheses(text, close + 1, language));
+            } else if code.parse::<u64>().is_ok() {
+                let end = close + 1;
+                spans.push(EtcdTextSpan::new(EtcdTextSpan::NUMBER, text, open..end, code));
+            }
+        }
+        spans
     }
 
     /// Whether the same request may succeed later without anyone changing anything.
@@ -165,11 +196,9 @@ impl Error {
 
     /// Appends the accepted form or limit. The published text stays first, because clients may match on it.
     #[must_use]
-    pub fn with_expected(self, Text { en, zh }: Text) -> Self {
-        Self::new(
-            self.code,
-            Text::new(format!("{} Expected {en}.", self.text.en), format!("{}应为：{zh}。", self.text.zh)),
-        )
+    pub fn with_expected(self, expected: Text) -> Self {
+        let text = text!([known = self.text, expected], "{known} Expected {expected}.", "{known}应为：{expected}。");
+        Self::new(self.code, text)
     }
 
     /// Appends the list of accepted values.
@@ -240,20 +269,11 @@ impl Error {
 
     /// The signature does not match for `host`, which the service does not know. A proxy may have changed it.
     pub fn wrong_signature_for_host(host: &str) -> Self {
-        let (known, host) = (Self::wrong_signature(), sanitize_input(host));
-        Self::new(
-            known.code,
-            Text::new(
-                format!(
-                    "{} The request arrived with the Host header `{host}`. If a proxy rewrote that header, add the host name that clients use to the server setting `service_domains`.",
-                    known.text.en
-                ),
-                format!(
-                    "{}请求到达时的 Host 为 `{host}`，如被代理改写，请将客户端使用的域名加入服务配置 `service_domains`。",
-                    known.text.zh
-                ),
-            ),
-        )
+        let host = sanitize_input(host);
+        Self::wrong_signature().with_appended_text(text!(
+            "The request arrived with the Host header `{host}`. If a proxy rewrote that header, add the host name that clients use to the server setting `service_domains`.",
+            "请求到达时的 Host 为 `{host}`，如被代理改写，请将客户端使用的域名加入服务配置 `service_domains`。"
+        ))
     }
 
     /// The credential scope names another service.

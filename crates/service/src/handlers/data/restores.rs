@@ -18,7 +18,7 @@ use cetcd_core::{
 use cetcd_history::Cursor;
 
 use super::history::{format_time_millis, parse_period};
-use crate::Service;
+use crate::{Service, spans};
 
 /// The timeout for the store. It is short because history also works without the record.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -114,12 +114,14 @@ impl RestoreLog {
 
             let newer = response.changes.iter().take_while(|change| !follows(&change.timeline, change.first_revision));
             let position = newer.count() as u64;
+            let summary = language.select(summarize(restore));
             response.restores.push(EtcdPastRestore {
                 position,
                 time: format_time_millis(restore.at),
                 snapshot_name: restore.snapshot.clone(),
                 revision: restore.data_revision,
-                summary: language.select(summarize(restore)),
+                summary_spans: spans::of_time(&summary, restore.moment, 3),
+                summary,
             });
         }
     }
@@ -127,15 +129,15 @@ impl RestoreLog {
 
 fn summarize(restore: &PastRestore) -> Text {
     let PastRestore { snapshot, data_revision, .. } = restore;
-    let Text { en: data, zh: chinese_data } = match restore.moment.map(format_time_millis) {
+    let data = match restore.moment.map(format_time_millis) {
         Some(time) => text!("the data of {time}", " {time} 的数据"),
         None => text!("snapshot {snapshot}", "快照 {snapshot}"),
     };
-    let Text { en: source, zh: chinese_source } = match &restore.other_instance {
+    let source = match &restore.other_instance {
         Some(other) => text!("revision {data_revision} of {other}", "{other} 的修订版本 {data_revision}"),
         None => text!("revision {data_revision}", "修订版本 {data_revision}"),
     };
-    text!("restored {data} ({source}); cannot be undone", "恢复了{chinese_data}（{chinese_source}），无法撤销")
+    text!([data, source], "restored {data} ({source}); cannot be undone", "恢复了{data}（{source}），无法撤销")
 }
 
 #[cfg(test)]
