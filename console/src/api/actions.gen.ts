@@ -72,6 +72,7 @@ import type {
   EtcdSurvivor,
   EtcdTaskInfo,
   EtcdTaskStep,
+  EtcdTextSpan,
   EtcdUndoSummary,
   EtcdUsage,
   EtcdUser,
@@ -1070,6 +1071,7 @@ export interface DescribeEtcdRecoveryRequest {
 export interface DescribeEtcdRecoveryResponse {
   State: string
   Summary: string
+  SummarySpans?: EtcdTextSpan[] | null
   Newest?: EtcdRecoveryPoint | null
   Latest?: EtcdRecoveryPoint | null
   NeedsAcceptLoss: boolean
@@ -1895,6 +1897,7 @@ export interface RecoverEtcdInstanceRequest {
 export interface RecoverEtcdInstanceResponse {
   Recoverable: boolean
   Reason: string
+  ReasonSpans?: EtcdTextSpan[] | null
   Survivors?: EtcdSurvivor[] | null
   ArchiveUntil?: string | null
   NeedsAcceptLoss?: boolean | null

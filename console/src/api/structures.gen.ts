@@ -277,6 +277,7 @@ export interface EtcdEvent {
   Type: string
   Level: string
   Message: string
+  MessageSpans?: EtcdTextSpan[] | null
   Reason: string
   ReasonIsPause?: boolean | null
   ReasonSpans?: EtcdTextSpan[] | null
@@ -485,13 +486,6 @@ export interface EtcdNextStep {
   Spans?: EtcdTextSpan[] | null
 }
 
-export interface EtcdTextSpan {
-  Kind: string
-  Start: number
-  End: number
-  Value: string
-}
-
 export interface EtcdOption {
   Name: string
   Value: string
@@ -509,6 +503,7 @@ export interface EtcdPastRestore {
   SnapshotName: string
   Revision: number
   Summary: string
+  SummarySpans?: EtcdTextSpan[] | null
 }
 
 export interface EtcdPeerCredentials {
@@ -569,6 +564,7 @@ export interface EtcdReadProgress {
 export interface EtcdRecoveryOmission {
   Kind: string
   Message: string
+  MessageSpans?: EtcdTextSpan[] | null
   Blocking: boolean
 }
 
@@ -748,6 +744,13 @@ export interface EtcdTaskStep {
   StartAt?: string | null
   EndAt?: string | null
   FailedMsg?: string | null
+}
+
+export interface EtcdTextSpan {
+  Kind: string
+  Start: number
+  End: number
+  Value: string
 }
 
 export interface EtcdUndoCommand {
