@@ -111,8 +111,8 @@ mod tests {
         (0..count).map(put).collect()
     }
 
-    /// Sends the changes to a cluster with this limit on operations, in which the key `changed` has changed.
-    fn send(changes: &[CompareAndSwap], limit: usize, changed: &[u8]) -> (Imported, u64) {
+    /// Sends the changes to a cluster with this limit on operations, in which the key `edited` has changed.
+    fn send(changes: &[CompareAndSwap], limit: usize, edited: &[u8]) -> (Imported, u64) {
         let mut transactions = Transactions::new(changes);
         let mut requests = 0;
         while let Some(next) = transactions.pop() {
@@ -120,7 +120,7 @@ mod tests {
             if next.len() > limit {
                 assert!(transactions.retry_smaller(next, "etcdserver: too many operations in txn request"));
             } else {
-                transactions.settle(next, next.iter().all(|change| change.key != changed).then_some(requests));
+                transactions.settle(next, next.iter().all(|change| change.key != edited).then_some(requests));
             }
         }
         (transactions.imported, requests)

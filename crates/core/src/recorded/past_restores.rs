@@ -67,11 +67,11 @@ pub fn is_rolled_back(restores: &[PastRestore], branch: &Branch, revision: u64) 
             return true;
         }
 
-        let Some(restored) = &restore.data_branch else { return false };
-        match compare(branch, restored) {
+        let Some(source) = &restore.data_branch else { return false };
+        match compare(branch, source) {
             Ordering::Greater => return true,
             Ordering::Equal => return revision > restore.data_revision,
-            Ordering::Less => ancestor = Some(restored),
+            Ordering::Less => ancestor = Some(source),
         }
     }
     false

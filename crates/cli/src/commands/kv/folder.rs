@@ -138,8 +138,8 @@ pub fn list(client: &Client, list: &List) -> Result<()> {
             None => print_keys(ui, entries.iter().map(|entry| entry.name.as_slice()))?,
         }
 
-        let Some(last) = entries.pop().filter(|_| has_more && !is_cut) else { break is_cut };
-        (entries, has_more) = read(listed, Some(last.name.as_slice()), left)?;
+        let Some(end_entry) = entries.pop().filter(|_| has_more && !is_cut) else { break is_cut };
+        (entries, has_more) = read(listed, Some(end_entry.name.as_slice()), left)?;
     };
     printer.map_or(Ok(()), ListPrinter::finish)?;
 
