@@ -191,6 +191,7 @@ const DIALOGS = {
   'external/AttachCluster.tsx': {
     attach: { at: '/instances', open: ['external.attach'], fill: [type('another'), type('http://127.0.0.1:1', 1)] },
   },
+  'external/AutoDefrag.tsx': { consent: external('autoDefrag.title', [chooseAnother, type('03:00-04:00')]) },
   'external/ExternalConfiguration.tsx': {
     connection: external('external.connection', [type('http://127.0.0.1:1')]),
     compact: external('task.compact_history'),
@@ -202,17 +203,17 @@ const DIALOGS = {
     abort: configuration('migration.abort', [], { DescribeEtcdMigration: { State: 'ready', Reason: '', Members: [], NextSteps: [] } }),
   },
   'external/StartMigration.tsx': {
-    start: external('migration.state', [tickIfShown('migration.plain'), type('127.0.0.0/8'), press('migration.check')], {
-      StartEtcdMigration: { Warnings: [] },
-    }),
+    start: external(
+      'migration.state',
+      [tickIfShown('migration.plain'), type('127.0.0.1', 1), type('1572864', 2), type('128', 3), press('migration.check')],
+      { StartEtcdMigration: { Warnings: [] } },
+    ),
   },
   'history/Undo.tsx': {
     undo: { at: 'HOSTED/changes', open: [pressIn('tr:has-text("deleted 2 keys")', 'history.undo')], kind: 'stoppable' },
   },
-  'instance/ClusterUsers.tsx': {
-    user: { at: 'HOSTED/access', open: ['cluster.newUser'], fill: [type('fresh')] },
-    role: { at: 'HOSTED/access', open: ['cluster.newRole'], fill: [type('fresh'), type('/fresh/', 1)] },
-  },
+  'instance/EditRole.tsx': { role: { at: 'HOSTED/access', open: ['cluster.newRole'], fill: [type('fresh'), type('/fresh/', 1)] } },
+  'instance/EditUser.tsx': { user: { at: 'HOSTED/access', open: ['cluster.newUser'], fill: [type('fresh')] } },
   'instance/Recover.tsx': {
     recover: suggested('recover', 'recover', [], { RecoverEtcdInstance: { Recoverable: true, Survivors: [], Reason: '' } }),
   },

@@ -70,7 +70,7 @@ async function assertStaysDuringRequest(isStoppable) {
   return route;
 }
 
-async function check({ at, open, fill = [], replies, kind, title }) {
+async function check({ at, open, fill = [], replies, kind, title }, name) {
   const { page } = story;
   const steps = open.map(stepOf);
   const reopen = async () => {
@@ -83,6 +83,7 @@ async function check({ at, open, fill = [], replies, kind, title }) {
   if (kind === 'secret') {
     await reopen();
     await page.getByRole('dialog', { name: text(title) }).waitFor();
+    await inspect(page, name);
     await assertAsks('secret.title');
     return discard();
   }
@@ -92,9 +93,9 @@ async function check({ at, open, fill = [], replies, kind, title }) {
     await leave();
     await closed();
   }
-  if (kind === 'passive') return;
-
   await reopen();
+  if (kind === 'passive') return inspect(page, name);
+
   for (const step of fill) await step(page);
   await confirmName();
   const hasInput = fill.some((step) => step.types);
@@ -103,6 +104,7 @@ async function check({ at, open, fill = [], replies, kind, title }) {
   const route = await assertStaysDuringRequest(kind === 'stoppable');
   await route.fulfill(envelope({ Error: { Code: 'OperationDenied', Message: REFUSAL } }));
   await page.getByText(REFUSAL).waitFor();
+  await inspect(page, name);
   if (hasInput && kind !== 'stoppable') await discard();
 }
 
@@ -139,7 +141,9 @@ test('there is something for every dialog to act on', async () => {
 });
 
 for (const [file, entries] of Object.entries(DIALOGS)) {
-  for (const [name, entry] of Object.entries(entries)) test(`${file}: ${name}`, LIMIT, () => check(entry));
+  for (const [name, entry] of Object.entries(entries)) {
+    test(`${file}: ${name}`, LIMIT, () => check(entry, `dialog-${file}-${name}`.replaceAll(/(\.tsx)?\W/g, '-')));
+  }
 }
 
 test('the Back button does not leave a dialog during its request', LIMIT, async () => {

@@ -25,7 +25,7 @@ async function inspect(page, name) {
     ['en', '中文'],
     ['zh', 'English'],
   ]) {
-    await picture(page, `${name}-${language}`, { fullPage: true });
+    await picture(page, `${name}-${language}`, { fullPage: (await page.getByRole('dialog').count()) === 0 });
     await switchLanguage(page, other);
   }
 }

@@ -98,7 +98,7 @@ chapter("a user's policies include a group's, and a test is cleared with its inp
 chapter("the arrow keys on a restore's target change only the target", async ({ page }) => {
   cetcd('snapshot', 'create', NAME, 'first');
   await go('backups');
-  await page.locator('[data-snapshot=first]').getByRole('button', { name: 'Restore' }).click();
+  await page.locator('[data-snapshot=first]').getByRole('button', { name: 'Restore', exact: true }).click();
   const target = dialog().getByRole('combobox', { name: 'Restore to' });
   await target.focus();
   for (const [key, value] of [
