@@ -105,7 +105,9 @@ chapter('confirmed changes of policies and key pairs are made', async ({ page })
   const confirm = async (picture) => {
     await inspect(page, picture);
     await page.getByTestId('confirm').click();
-    await dialog().waitFor({ state: 'detached' });
+    await dialog()
+      .filter({ has: page.getByTestId('confirm') })
+      .waitFor({ state: 'detached' });
   };
 
   await button('Attach a policy').click();

@@ -163,5 +163,20 @@ chapter('a moment outside the archive is refused, and one inside is restored', a
   await page.getByRole('heading', { name: `${NAME}-restored` }).waitFor();
   await page.locator('main .heading [data-status=running]').waitFor();
   assert.match(cetcd('kv', 'get', `${NAME}-restored`, '/config/a'), /"size":1/);
+});
+
+chapter('a restore in place has a row, and neither it nor what it rolled back can be undone', async ({ page }) => {
+  cetcd('snapshot', 'create', NAME, 'before');
+  kv('put', '/lost', 'value');
+  cetcd('restore', NAME, 'before', '--replace', '--yes');
+  await page.goto(`${ORIGIN}/instances`);
+  await page.getByRole('link', { name: NAME, exact: true }).click();
+  await tab('Changes').click();
+  for (const hasText of ['cannot be undone', 'rolled back: created /lost']) {
+    const row = region('Changes').getByRole('row').filter({ hasText });
+    await row.waitFor();
+    assert.equal(await row.getByRole('button', { name: 'Undo', exact: true }).count(), 0);
+  }
+  await inspect(page, 'restore-row');
   nothingWentWrong();
 });

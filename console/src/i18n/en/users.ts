@@ -77,6 +77,7 @@ export const users = {
   'links.noChoice': 'Nothing to choose from',
   'policy.create': 'Create policy',
   'policy.edit': 'Edit',
+  'policy.editTitle': 'Edit {name}',
   'policy.present': 'Present version',
   'policy.document': 'Policy document',
   'policy.documentHint':

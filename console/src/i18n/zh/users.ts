@@ -74,6 +74,7 @@ export const users: Record<keyof typeof english, string> = {
   'links.noChoice': '没有可选项',
   'policy.create': '新建策略',
   'policy.edit': '编辑',
+  'policy.editTitle': '编辑 {name}',
   'policy.present': '当前版本',
   'policy.document': '策略内容',
   'policy.documentHint': '使用腾讯云访问管理（CAM）的策略语法。未被任何语句允许的请求一律拒绝，且拒绝优先于允许。修改立即生效。',

@@ -11,6 +11,7 @@ import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Outcome } from '../../ui/Outcome'
 import { Failure, Waiting } from '../../ui/States'
 import { Button, Checkbox } from '../../ui/td'
@@ -209,11 +210,11 @@ function GrantForm({
           <>
             <Alert
               theme="warning"
-              message={t('grant.bypass', {
-                version: bypass.Version,
-                fixed: bypass.FixedVersion,
-                advice: bypass.Advice,
-              })}
+              message={
+                <Prose
+                  text={t('grant.bypass', { version: bypass.Version, fixed: bypass.FixedVersion, advice: bypass.Advice })}
+                />
+              }
             />
             <Checkbox checked={acceptsBypass} onChange={setAcceptsBypass}>
               {t('grant.acceptBypass')}

@@ -99,7 +99,7 @@ function PermissionRow({ permission, problem, onChange, onRemove }: RowProps) {
     )
   const hint = isBase64 ? t('cluster.base64') : undefined
   return (
-    <div className="row">
+    <div className="row permission">
       <Field label={t('cluster.may')}>
         {(control) => (
           <Select
@@ -147,7 +147,7 @@ function PermissionRow({ permission, problem, onChange, onRemove }: RowProps) {
           )}
         </Field>
       )}
-      <Button variant="text" onClick={onRemove}>
+      <Button variant="text" theme="danger" size="small" onClick={onRemove}>
         {t('cluster.dropKeys')}
       </Button>
     </div>

@@ -6,7 +6,7 @@ import { callAll } from '../../api/lists'
 import type { EtcdRole, EtcdUser } from '../../api/types'
 import { useDraft } from '../../drafts'
 import { useT } from '../../i18n'
-import { Field } from '../../ui/Field'
+import { Field, Group } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
@@ -66,18 +66,19 @@ export function EditUser({ id, user, roles, onClose }: Props) {
           <Input {...control} type="password" autoComplete="new-password" value={password} onChange={setPassword} />
         )}
       </Field>
-      <fieldset className="stack">
-        <legend>{t('cluster.roles')}</legend>
-        {offered.map((role) => (
-          <Checkbox
-            key={role}
-            checked={chosen.includes(role)}
-            onChange={(on: boolean) => setChosen(on ? [...chosen, role] : chosen.filter((other) => other !== role))}
-          >
-            {role}
-          </Checkbox>
-        ))}
-      </fieldset>
+      <Group label={t('cluster.roles')} hint={offered.length === 0 && t('cluster.noRoles')}>
+        <div className="choices">
+          {offered.map((role) => (
+            <Checkbox
+              key={role}
+              checked={chosen.includes(role)}
+              onChange={(on: boolean) => setChosen(on ? [...chosen, role] : chosen.filter((other) => other !== role))}
+            >
+              {role}
+            </Checkbox>
+          ))}
+        </div>
+      </Group>
       {seen !== user && <Alert theme="info" role="status" message={t('cluster.present')} />}
     </FormDialog>
   )

@@ -100,7 +100,7 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
       show: setPresent,
     },
   )
-  const title = policy ? `${t('policy.edit')}: ${policy.PolicyName}` : t('policy.create')
+  const title = policy ? t('policy.editTitle', { name: policy.PolicyName }) : t('policy.create')
   return (
     <FormDialog
       title={title}
@@ -122,7 +122,9 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
       {notice}
       {present !== undefined && (
         <Group label={t('policy.present')}>
-          <Code code={present} label={t('policy.present')} />
+          <Code code={present} label={t('policy.present')}>
+            <span className="pre wrap">{present}</span>
+          </Code>
         </Group>
       )}
     </FormDialog>
