@@ -68,6 +68,7 @@ export interface EtcdActivity {
   Waiting: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
 }
 
@@ -242,6 +243,7 @@ export interface EtcdCondition {
   Holds: boolean
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Since: string
   Advice: string
   NextStep?: EtcdNextStep | null
@@ -275,8 +277,10 @@ export interface EtcdEvent {
   Type: string
   Level: string
   Message: string
+  MessageSpans?: EtcdTextSpan[] | null
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   Member: string
   TaskId: string
 }
@@ -289,6 +293,7 @@ export interface EtcdHealthSummary {
   Trouble: string
   Reason: string
   ReasonIsPause?: boolean | null
+  ReasonSpans?: EtcdTextSpan[] | null
   NextCommand: string
   NextStep?: EtcdNextStep | null
   LastBackupAt?: string | null
@@ -478,6 +483,7 @@ export interface EtcdNextStep {
   Restore?: EtcdRestoreStep | null
   Phrase: string
   Remark: string
+  Spans?: EtcdTextSpan[] | null
 }
 
 export interface EtcdOption {
@@ -497,6 +503,7 @@ export interface EtcdPastRestore {
   SnapshotName: string
   Revision: number
   Summary: string
+  SummarySpans?: EtcdTextSpan[] | null
 }
 
 export interface EtcdPeerCredentials {
@@ -557,6 +564,7 @@ export interface EtcdReadProgress {
 export interface EtcdRecoveryOmission {
   Kind: string
   Message: string
+  MessageSpans?: EtcdTextSpan[] | null
   Blocking: boolean
 }
 
@@ -736,6 +744,13 @@ export interface EtcdTaskStep {
   StartAt?: string | null
   EndAt?: string | null
   FailedMsg?: string | null
+}
+
+export interface EtcdTextSpan {
+  Kind: string
+  Start: number
+  End: number
+  Value: string
 }
 
 export interface EtcdUndoCommand {

@@ -7,7 +7,7 @@ mod salvage;
 mod watched;
 
 use cetcd_api::{
-    Error, Text,
+    Error,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     refusal,
     structures::EtcdSurvivor,
@@ -34,6 +34,7 @@ use crate::{
     Context, Handler, Service,
     changes::admission::{Intent, Rescue},
     handlers::lookup::format_api_time,
+    spans,
     states::refusal::being_restored,
     steps::SuggestionExt,
 };
@@ -67,8 +68,11 @@ impl Handler<RecoverEtcdInstance> for Service {
             let status = self.view.status(&instance.id);
             let mut response = recovery_response(context, &instance, status.as_deref());
             if let Some(restore) = self.needed_restore(&instance, context.now).filter(|_| !response.recoverable) {
-                let Text { en, zh } = restore.advice(&instance.id);
-                response.reason += &context.language.select(text!(". {en}", "。{zh}"));
+                response.reason += &context.language.select(text!(
+                    [advice = restore.advice(&instance.id)],
+                    ". {advice}",
+                    "。{advice}"
+                ));
             } else {
                 response.reason.extend(self.newer_snapshot_hint(context, &instance, status.as_deref()));
             }
@@ -143,12 +147,13 @@ impl Service {
         let RestorePoint::Snapshot { name, revision, .. } = &newest else { return None };
         let snapshot = self.view.snapshots_of(&instance.id).into_iter().find(|one| one.name == *name)?;
         let is_same_history = status?.is_on_branch(snapshot.branch());
-        let (Text { en, zh }, command) =
+        let (data, command) =
             (newest.text(), restore_step::for_restore_point(&newest, Some((instance, status?))).command(&instance.id));
         (is_same_history && *revision > survivor.revision).then(|| {
             context.language.select(text!(
-                ". A backup may have newer data: {en}. To restore that instead, run `{command}`",
-                "。备份中可能有更新的数据：{zh}。如需改为恢复它，请执行 `{command}`"
+                [data],
+                ". A backup may have newer data: {data}. To restore that instead, run `{command}`",
+                "。备份中可能有更新的数据：{data}。如需改为恢复它，请执行 `{command}`"
             ))
         })
     }
@@ -162,7 +167,7 @@ fn is_under_way(instance: &Instance, status: &Status) -> bool {
 
 /// Describes the loss as the controller last recorded it, and the effect of a recovery.
 fn recovery_response(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
-    let reason = context.localized_reason(&describe_quorum_loss(instance, status));
+    let reason = describe_quorum_loss(instance, status);
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
         _ if status.and_then(Status::recovery_failure).is_some() => (false, &[], None),
         None | Some(QuorumState::Held) => (false, &[], None),
@@ -179,7 +184,8 @@ fn recovery_response(context: &Context, instance: &Instance, status: Option<&Sta
     };
     RecoverEtcdInstanceResponse {
         recoverable,
-        reason,
+        reason: context.localized_reason(&reason),
+        reason_spans: Some(spans::of_reason(&reason, context.language)),
         survivors: Some(survivors.iter().map(survivor).collect()),
         archive_until: None,
         needs_accept_loss: Some(status.is_some_and(|status| host_faults::needs_accept_loss(instance, status))),
@@ -212,10 +218,10 @@ fn login_rejected_error(instance: &Instance) -> Error {
 
 fn not_recoverable_error(instance: &Instance, status: Option<&Status>) -> Error {
     let (id, reason) = (&instance.id, describe_quorum_loss(instance, status));
-    let Text { en, zh } = reason.text();
     refusal!(
         OperationDenied,
-        "The instance `{id}` cannot be recovered by force: {en}.",
-        "实例 `{id}` 无法强制恢复：{zh}。"
+        [cause = reason.text()],
+        "The instance `{id}` cannot be recovered by force: {cause}.",
+        "实例 `{id}` 无法强制恢复：{cause}。"
     )
 }
