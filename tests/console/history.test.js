@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { spawn } = require('node:child_process');
 const { ORIGIN, isSound, nothingWentWrong } = require('./browser.js');
 const { cetcd, inspect } = require('./newcomer.js');
-const { NAME, chapter, dialog, story, tab } = require('./story.js');
+const { NAME, chapter, dialog, story, tab, until } = require('./story.js');
 
 const button = (name) => story.page.getByRole('button', { name, exact: true });
 const region = (name) => story.page.getByRole('region', { name, exact: true });
@@ -169,6 +169,7 @@ chapter('a restore in place has a row, and neither it nor what it rolled back ca
   cetcd('snapshot', 'create', NAME, 'before');
   kv('put', '/lost', 'value');
   cetcd('restore', NAME, 'before', '--replace', '--yes');
+  await until('the archive has the restore', () => cetcd('history', NAME).includes('rolled back'));
   await page.goto(`${ORIGIN}/instances`);
   await page.getByRole('link', { name: NAME, exact: true }).click();
   await tab('Changes').click();

@@ -11,8 +11,8 @@ import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
-import { Prose } from '../../ui/Prose'
 import { Outcome } from '../../ui/Outcome'
+import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
 import { Button, Checkbox } from '../../ui/td'
 import { given } from '../../ui/useForm'
@@ -212,7 +212,11 @@ function GrantForm({
               theme="warning"
               message={
                 <Prose
-                  text={t('grant.bypass', { version: bypass.Version, fixed: bypass.FixedVersion, advice: bypass.Advice })}
+                  text={t('grant.bypass', {
+                    version: bypass.Version,
+                    fixed: bypass.FixedVersion,
+                    advice: bypass.Advice,
+                  })}
                 />
               }
             />
