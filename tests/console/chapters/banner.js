@@ -53,7 +53,7 @@ chapter("the banner's button sends the request that the server suggests", async 
   for (const [step, button, typed, action, request] of cases) {
     await suggest(step, action);
     await banner.getByRole('button', { name: button }).click();
-    if (typed) await page.getByRole('dialog').locator('input:not([type=radio])').fill(typed);
+    if (typed) await page.getByRole('dialog').locator('input:not([type=radio], [type=checkbox])').fill(typed);
     const [sent] = await Promise.all([
       page.waitForRequest((one) => one.headers()['x-tc-action'] === action),
       page.getByRole('dialog').locator('[type=submit]').click(),
