@@ -12,6 +12,7 @@ import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Outcome } from '../../ui/Outcome'
+import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
 import { Button, Checkbox } from '../../ui/td'
 import { given } from '../../ui/useForm'
@@ -209,11 +210,15 @@ function GrantForm({
           <>
             <Alert
               theme="warning"
-              message={t('grant.bypass', {
-                version: bypass.Version,
-                fixed: bypass.FixedVersion,
-                advice: bypass.Advice,
-              })}
+              message={
+                <Prose
+                  text={t('grant.bypass', {
+                    version: bypass.Version,
+                    fixed: bypass.FixedVersion,
+                    advice: bypass.Advice,
+                  })}
+                />
+              }
             />
             <Checkbox checked={acceptsBypass} onChange={setAcceptsBypass}>
               {t('grant.acceptBypass')}
