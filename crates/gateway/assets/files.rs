@@ -13,14 +13,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"540bb5ef8c6640cf4f0b1ba55a5f1418""#,
+        etag: r#"W/"c4820cbc1dd1d8259f5b5dcbb10a8bb6""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"90f8d0186b2a736c67114ef317cc3c94""#,
+        etag: r#"W/"59f1d1e626cc226589abf60fa383652d""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"925fcc456aa1a01be3f5944bad834666""#,
+        etag: r#"W/"7180b9db95d5aece6ca31b47679a5137""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
