@@ -37,7 +37,7 @@ pub fn required_monitoring_seconds(kind: ConditionKind) -> i64 {
 /// end of the last planned change. `round` is the time between two readings of a member.
 pub fn update_metric_conditions<'a>(
     members: impl Iterator<Item = (u32, Option<&'a History>)>,
-    watched_since: Timestamp,
+    watched_since: impl Fn(u32) -> Timestamp,
     calm_since: Option<Timestamp>,
     (round, now): (Duration, Timestamp),
     conditions: &mut Vec<Condition>,
@@ -53,8 +53,8 @@ pub fn update_metric_conditions<'a>(
             changes.extend(seen.reduce(|sum, more| sum + more).map(round_to_u64));
         }
 
-        let last =
-            history.and_then(History::last_read_at).filter(|at| *at <= now).unwrap_or(watched_since).max(watched_since);
+        let since = watched_since(ordinal);
+        let last = history.and_then(History::last_read_at).filter(|at| *at <= now).unwrap_or(since).max(since);
         if now.as_second() - last.as_second() > MAX_UNREAD_SECONDS.max(seconds(round * 3)) {
             unread.push(Fact::MetricsUnread { ordinal, at: last });
         }
@@ -151,7 +151,7 @@ mod tests {
     }
 
     fn said(history: &History, now: Timestamp, conditions: &mut Vec<Condition>) -> Vec<ConditionKind> {
-        update_metric_conditions([(1, Some(history))].into_iter(), at(0), Some(at(0)), (ROUND, now), conditions);
+        update_metric_conditions([(1, Some(history))].into_iter(), |_| at(0), Some(at(0)), (ROUND, now), conditions);
         conditions.iter().filter(|condition| !condition.holds).map(|condition| condition.kind).collect()
     }
 
@@ -162,7 +162,7 @@ mod tests {
 
         let mut conditions = Vec::new();
         let members = (0..).zip(all.iter().map(|(history, _)| Some(history)));
-        update_metric_conditions(members, at(0), Some(at(0)), (ROUND, all[0].1), &mut conditions);
+        update_metric_conditions(members, |_| at(0), Some(at(0)), (ROUND, all[0].1), &mut conditions);
         conditions.iter().find(|one| one.kind == kind).unwrap().reason.english()
     }
 
@@ -223,8 +223,14 @@ mod tests {
         let (history, now) =
             recorded((0..7).map(|scrape_all| format!("etcd_server_leader_changes_seen_total {scrape_all}\n")));
         let mut conditions = Vec::new();
-        update_metric_conditions([(1, Some(&history))].into_iter(), at(0), None, (ROUND, now), &mut conditions);
-        update_metric_conditions([(1, Some(&history))].into_iter(), at(0), Some(now), (ROUND, now), &mut conditions);
+        update_metric_conditions([(1, Some(&history))].into_iter(), |_| at(0), None, (ROUND, now), &mut conditions);
+        update_metric_conditions(
+            [(1, Some(&history))].into_iter(),
+            |_| at(0),
+            Some(now),
+            (ROUND, now),
+            &mut conditions,
+        );
         assert!(conditions.iter().all(|condition| condition.holds), "{conditions:?}");
     }
 

@@ -77,6 +77,6 @@ impl WatchedSource {
         disks.record(ConditionKind::DiskFast, &mut self.conditions, now);
 
         let members = pages.iter().map(|(ordinal, _)| (*ordinal, self.members.get(ordinal)));
-        update_metric_conditions(members, since, Some(since), (round, now), &mut self.conditions);
+        update_metric_conditions(members, |_| since, Some(since), (round, now), &mut self.conditions);
     }
 }

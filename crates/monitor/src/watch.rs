@@ -132,6 +132,8 @@ struct WatchedInstance {
     /// The end of the last planned change. `None` while one is running.
     calm_since: Option<Timestamp>,
     members: BTreeMap<u32, History>,
+    /// The first round in which each member was part of the instance.
+    appeared_at: BTreeMap<u32, Timestamp>,
     conditions: Vec<Condition>,
     disk_problems: DiskProblems,
     source: Option<Box<WatchedSource>>,
@@ -493,6 +495,8 @@ impl WatchedInstance {
 
         self.members.retain(|ordinal, _| status.has_member(*ordinal));
         self.leases.retain(|(ordinal, _)| status.has_member(*ordinal));
+        let appeared = ordinals(status).map(|ordinal| (ordinal, begun(self.appeared_at.get(&ordinal).copied())));
+        self.appeared_at = appeared.collect();
 
         let read: Vec<_> = self.members.iter().map(|(ordinal, history)| (*ordinal, history)).collect();
         let distant =
@@ -506,13 +510,14 @@ impl WatchedInstance {
             !(is_shared || is_migrating) || history.is_some_and(|history| was_read_within(history, round * 3, now))
         };
         let members = ordinals(status).map(|ordinal| (ordinal, self.members.get(&ordinal))).filter(is_judged);
-        update_metric_conditions(members, since, self.calm_since, (round, now), &mut self.conditions);
+        let watched_since = |ordinal| self.appeared_at.get(&ordinal).copied().unwrap_or(since).max(since);
+        update_metric_conditions(members, watched_since, self.calm_since, (round, now), &mut self.conditions);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::recorded::sickness::Chosen;
+    use cetcd_core::{recorded::sickness::Chosen, testing};
     use jiff::SignedDuration;
 
     use super::*;
@@ -527,5 +532,15 @@ mod tests {
         status.sickness.chosen = Some(Chosen { ordinal: 1, at: at(5) });
         watched.finish_round(&status, false, Duration::from_secs(10), at(10));
         assert_eq!(watched.calm_since, Some(at(5)));
+    }
+
+    #[test]
+    fn new_member_is_unread_only_from_when_it_appeared() {
+        let mut watched = WatchedInstance::default();
+        let mut is_reported = |size, second| {
+            watched.finish_round(&testing::status(size), false, Duration::from_secs(10), testing::at(second));
+            watched.conditions.iter().any(|one| one.kind == ConditionKind::MetricsRead && one.is_fault())
+        };
+        assert_eq!([is_reported(0, 0), is_reported(1, 3600), is_reported(1, 7200)], [false, false, true]);
     }
 }
