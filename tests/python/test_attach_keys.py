@@ -77,7 +77,7 @@ def test_kv_reports_as_for_a_hosted_instance(version, tmp_path):
     with served(version, tmp_path) as (server, source):
         cetcd(server, "attach", "prod", "--endpoints", source.urls[0], "--allow-keys", "write")
         written = cetcd(server, "kv", "put", "prod", "/a", "1", "-o", "json")
-        assert written.pop("RequestId") and written == {"Revision": 2, "Lease": None, "TtlSeconds": None}
+        assert written.pop("RequestId") and written == {"Revision": 2, "Lease": None, "TtlSeconds": None, "Imported": None}
 
         assert "Dry run: /a was not written." in output_of(server, "kv", "put", "prod", "/a", "2", "--dry-run")
         for key, found in (("/a", 1), ("/absent", 0)):

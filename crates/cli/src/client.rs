@@ -32,7 +32,7 @@ pub struct Client {
     is_confirmed: AtomicBool,
     /// Maps each name or ID that the user gave to the ID of its instance.
     names: Mutex<HashMap<String, String>>,
-    /// The results of [`crate::names::instance_once`], by the name or ID that the user gave.
+    /// The results of `instance_once`, by the name or ID that the user gave.
     instances: Mutex<HashMap<String, Reply<Etcd>>>,
     has_responded: AtomicBool,
     /// How many requests that can change something were sent.
@@ -154,7 +154,7 @@ impl Client {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The cache of [`crate::names::instance_once`].
+    /// The cache of `instance_once`.
     pub fn instance_cache(&self) -> MutexGuard<'_, HashMap<String, Reply<Etcd>>> {
         self.instances.lock().unwrap_or_else(PoisonError::into_inner)
     }
