@@ -1,7 +1,7 @@
 # Builds the same image as `make image`, without Rust on the host. See docs/guides/containers.md.
 
 # It must have Rust, a C compiler with a static C library, Bash, Python 3, CA certificates and time zones.
-ARG BUILD_IMAGE=docker.io/library/rust:1.95-bookworm
+ARG BUILD_IMAGE=docker.io/library/rust:1.100-bookworm
 ARG BASE_IMAGE=scratch
 
 FROM ${BUILD_IMAGE} AS build

@@ -19,7 +19,7 @@ jobs:
     # The tests need Debian's etcd packages, and root with mounts and network namespaces. An unexpected skip fails the run.
     # `--init` reaps the members that outlive their `serve`.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

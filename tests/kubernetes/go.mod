@@ -1,8 +1,6 @@
 module cetcd.local/kubernetes
 
-go 1.26.0
-
-godebug default=go1.26
+go 1.27.0
 
 require (
 	github.com/spf13/cobra v1.10.2
