@@ -1,7 +1,7 @@
 # Other services of this file reach etcd at http://etcd:2379. See docs/guides/containers.md.
 services:
   etcd:
-    image: localhost/cetcd-etcd:0.7.0
+    image: localhost/cetcd-etcd:0.8.0
     environment:
       # Turns container mode on. It must be the name of this service.
       CETCD_CONTAINER_NAME: etcd
