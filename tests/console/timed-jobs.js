@@ -83,7 +83,8 @@ const JOBS = {
   },
 
   ls({ id, prefix, count }) {
-    const entries = page.locator('[data-folder], [data-key]');
+    // The console keeps a folder open that an earlier job has opened.
+    const entries = page.locator(':is([data-folder], [data-key]):not(.key-list .key-list *)');
     return async () => {
       await open(id, 'keys', { prefix });
       await seen(entries);
