@@ -67,7 +67,7 @@ kubernetes:  ## build kube-apiserver, and test it on a cetcd cluster during chan
 lint:  ## check formatting, clippy, rustdoc, spelling, dependency licences, file lengths, ruff, mypy and Biome
 	@scripts/lint
 
-bench:  ## compare with etcd started by hand, bare hyper, direct connections, HAProxy and etcd's backup tools
+bench:  ## compare with etcd started by hand, direct connections, HAProxy and etcd's backup tools
 	@scripts/bench
 
 scale:  ## measure a service with 1,000 and 10,000 instances of simulated members

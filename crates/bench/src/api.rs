@@ -1,6 +1,6 @@
 //! An API client. It signs requests with TC3 and sends JSON over one persistent connection.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fmt::Write, fs, path::Path};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -54,7 +54,7 @@ impl ApiClient {
     }
 
     /// Signs a request and returns its headers, which are valid for five minutes.
-    pub fn signed_headers(&self, action: &str, body: &[u8]) -> Vec<(&'static str, String)> {
+    fn signed_headers(&self, action: &str, body: &[u8]) -> Vec<(&'static str, String)> {
         let request = RequestToSign {
             method: "POST",
             host: &self.host,
@@ -69,6 +69,17 @@ impl ApiClient {
             timestamp: Timestamp::now().as_second(),
         };
         sign(&request, &self.secret_id, &self.secret_key)
+    }
+
+    /// Returns a whole signed HTTP/1.1 request for an action without parameters.
+    pub fn signed_request(&self, action: &str) -> Vec<u8> {
+        let body = "{}";
+        let mut text = "POST / HTTP/1.1\r\n".to_owned();
+        for (name, value) in self.signed_headers(action, body.as_bytes()) {
+            let _ = write!(text, "{name}: {value}\r\n");
+        }
+        let _ = write!(text, "Content-Length: {}\r\n\r\n{body}", body.len());
+        text.into_bytes()
     }
 
     /// Calls an action and returns the JSON under `Response`.

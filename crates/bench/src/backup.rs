@@ -1,7 +1,7 @@
 //! Backs up and restores one gigabyte, also under writes, and compares that with etcd's own tools.
 
 pub mod data;
-pub mod restore;
+mod restore;
 pub mod take;
 pub mod tools;
 mod writers;

@@ -2,7 +2,6 @@
 
 use std::{
     net::SocketAddr,
-    path::Path,
     time::{Duration, Instant},
 };
 
@@ -73,25 +72,6 @@ impl Instance {
         let began = Instant::now();
         let answer = server.api.call("RestoreEtcdSnapshot", &parameters).await?;
         let id = answer["InstanceId"].as_str().context("RestoreEtcdSnapshot gave no InstanceId")?.to_owned();
-        Self::await_restored(server, id, key, requested, began).await
-    }
-
-    /// Like [`Self::restore`], from a file, with `cetcd import`.
-    pub async fn import(server: &Server, cetcd: &Path, file: &Path, version: &str, key: &str) -> Result<Self> {
-        let mut command = tokio::process::Command::new(cetcd);
-        // Clear the caller's environment, which could point to another service.
-        command.env_clear().env("HOME", server.data_dir()).env("CETCD_DATA_DIR", server.data_dir()).kill_on_drop(true);
-        command.args(["import", "--new=imported", "--size=1", "--no-wait", "--version", version]).arg(file);
-        let requested = processes::uptime()?;
-        let began = Instant::now();
-        let output = command.output().await?;
-        if !output.status.success() {
-            bail!("the import failed: {}", String::from_utf8_lossy(&output.stderr));
-        }
-        Self::await_restored(server, String::from_utf8(output.stdout)?.trim().to_owned(), key, requested, began).await
-    }
-
-    async fn await_restored(server: &Server, id: String, key: &str, requested: f64, began: Instant) -> Result<Self> {
         let (endpoint, credentials) = await_endpoint_and_credentials(server, &id).await?;
         etcd::await_first_read(endpoint, &credentials, key).await?;
         let first_answer = began.elapsed();

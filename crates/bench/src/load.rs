@@ -1,5 +1,5 @@
-//! A minimal HTTP load generator, which repeats one request over persistent connections. It must be cheap, because it
-//! shares the cores with the server.
+//! A minimal HTTP load generator, which repeats one request over a persistent connection. It must be cheap, because
+//! it shares the cores with the server.
 
 use std::{
     net::SocketAddr,
@@ -10,7 +10,6 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    task::JoinSet,
 };
 
 use crate::figures::microseconds;
@@ -18,98 +17,31 @@ use crate::figures::microseconds;
 /// The size limit of a response's headers.
 const MAX_HEAD_BYTES: usize = 16 * 1024;
 
-/// What to send, and where.
-#[derive(Debug, Clone)]
-pub struct LoadGenerator {
-    /// The server.
-    pub address: SocketAddr,
-    /// A whole HTTP/1.1 request.
-    pub request: Vec<u8>,
-    /// The number of connections. Each waits for its response before it sends again.
-    pub connections: usize,
-    /// Threads that drive them.
-    pub threads: usize,
+/// Repeats a whole HTTP/1.1 request for `duration`, and blocks meanwhile. Returns the latency of each response, in
+/// microseconds. Every response must have status 200, and a body of the same size as the first.
+pub fn repeat(address: SocketAddr, request: &[u8], duration: Duration) -> Result<Vec<u32>> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    runtime.block_on(time_responses(address, request, duration))
 }
 
-/// One response.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpResponse {
-    /// The status line and the headers.
-    pub head: String,
-    /// The body.
-    pub body: Vec<u8>,
-}
+async fn time_responses(address: SocketAddr, request: &[u8], duration: Duration) -> Result<Vec<u32>> {
+    let mut connection = Connection::open(address).await?;
+    let (head, whole) = connection.exchange(request).await?;
+    let body_bytes = whole - head;
 
-/// The results of a run.
-#[derive(Debug, Default)]
-pub struct Outcome {
-    /// Responses per second.
-    pub per_second: f64,
-    /// The latency of each response, in microseconds.
-    pub latencies: Vec<u32>,
-}
-
-impl LoadGenerator {
-    /// Sends one request on a connection of its own.
-    pub async fn send_once(&self) -> Result<HttpResponse> {
-        let mut connection = Connection::open(self.address).await?;
-        let (head, whole) = connection.exchange(&self.request).await?;
-        let head_text = String::from_utf8_lossy(&connection.buffer[..head]).into_owned();
-        Ok(HttpResponse { head: head_text, body: connection.buffer[head..whole].to_vec() })
+    let mut latencies = Vec::new();
+    let mut now = Instant::now();
+    let deadline = now + duration;
+    while now < deadline {
+        let (head, whole) = connection.exchange(request).await?;
+        let body = &connection.buffer[head..whole];
+        // An API error has status 200 too, but a different size.
+        ensure!(body.len() == body_bytes, "unexpected response: {}", String::from_utf8_lossy(body));
+        let answered = Instant::now();
+        latencies.push(microseconds(answered.duration_since(now)));
+        now = answered;
     }
-
-    /// Sends requests for the duration `length`, and blocks meanwhile. Every response must have status 200 and a body
-    /// of `body` bytes. An API error would have a different size.
-    pub fn run(&self, body: usize, length: Duration) -> Result<Outcome> {
-        let deadline = Instant::now() + length;
-        let began = Instant::now();
-        let threads: Vec<_> = (0..self.threads)
-            .map(|thread| {
-                let load = self.clone();
-                // The remainder goes to the first threads.
-                let connections =
-                    self.connections / self.threads + usize::from(thread < self.connections % self.threads);
-                std::thread::spawn(move || load.run_connections(connections, body, deadline))
-            })
-            .collect();
-        let mut latencies = Vec::new();
-        for thread in threads {
-            latencies.extend(thread.join().map_err(|_| anyhow::anyhow!("a thread of the load panicked"))??);
-        }
-        let per_second = crate::figures::to_f64(latencies.len() as u64) / began.elapsed().as_secs_f64();
-        Ok(Outcome { per_second, latencies })
-    }
-
-    fn run_connections(&self, connections: usize, body: usize, deadline: Instant) -> Result<Vec<u32>> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-        runtime.block_on(async {
-            let mut tasks = JoinSet::new();
-            for _ in 0..connections {
-                let load = self.clone();
-                tasks.spawn(async move { load.run_connection(body, deadline).await });
-            }
-            let mut latencies = Vec::new();
-            while let Some(of_one) = tasks.join_next().await {
-                latencies.extend(of_one??);
-            }
-            Ok(latencies)
-        })
-    }
-
-    async fn run_connection(&self, body: usize, deadline: Instant) -> Result<Vec<u32>> {
-        let mut connection = Connection::open(self.address).await?;
-        let mut latencies = Vec::new();
-        let mut now = Instant::now();
-        while now < deadline {
-            let (head, whole) = connection.exchange(&self.request).await?;
-            let answer = &connection.buffer[head..whole];
-            ensure!(answer.len() == body, "another answer than expected: {}", String::from_utf8_lossy(answer));
-            let answered = Instant::now();
-            latencies.push(microseconds(answered.duration_since(now)));
-            now = answered;
-        }
-        Ok(latencies)
-    }
+    Ok(latencies)
 }
 
 struct Connection {

@@ -1,26 +1,19 @@
-//! Benchmarks cetcd against its parts: etcd started by hand, bare hyper, direct connections and etcd's own tools.
+//! Benchmarks cetcd against its parts: etcd started by hand, direct connections, HAProxy and etcd's own tools.
 //!
 //! The two sides of a comparison alternate in one run, so that other load on the machine affects both. The table goes
 //! to stdout and the progress to stderr. No process is left running, however the run ends.
 
-mod analyze;
 mod api;
-mod archive;
 mod archiver;
 mod backup;
-mod bare;
-mod bucket;
 mod by_hand;
-mod clients;
 mod create;
 mod defrag;
 mod endpoint;
 mod etcd;
 mod figures;
-mod gateway;
 mod haproxy;
 mod history;
-mod import;
 mod instance;
 mod load;
 mod machine;
@@ -44,13 +37,12 @@ use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
-    bare::Bare,
     machine::Machine,
     report::{Report, Section},
     scale::{Scale, service::Simulated},
 };
 
-/// Measures cetcd against hand-started etcd, bare hyper and direct connections.
+/// Measures cetcd against hand-started etcd, direct connections and HAProxy.
 #[derive(Debug, Parser)]
 #[command(name = "cetcd-bench", version, max_term_width = 100)]
 struct Arguments {
@@ -71,24 +63,12 @@ struct Arguments {
     /// The HAProxy that the endpoint is compared with
     #[arg(long, value_name = "FILE")]
     haproxy: Option<PathBuf>,
-    /// The MinIO server that the archive is restored from
-    #[arg(long, value_name = "FILE")]
-    minio: Option<PathBuf>,
     /// The program of tests/go-clients, which writes during defragmentations and rolling restarts
     #[arg(long, value_name = "FILE")]
     go_clients: Option<PathBuf>,
     /// Version of etcd [default: the recommended one]
     #[arg(long, value_name = "VERSION")]
     etcd: Option<String>,
-    /// Connections of the gateway's load
-    #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..))]
-    connections: u16,
-    /// Megabytes of values in the imported snapshot [default: 1000, or 50 with --quick]
-    #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u64).range(1..=5000))]
-    import_megabytes: Option<u64>,
-    /// Megabytes of values in the analyzed snapshot [default: 1000, or 50 with --quick]
-    #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u64).range(1..=5000))]
-    analyze_megabytes: Option<u64>,
     /// The source's revision, for the JSON
     #[arg(long, value_name = "TEXT")]
     revision: Option<String>,
@@ -105,9 +85,6 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// The server that the gateway is compared with (started by the benchmark)
-    #[command(hide = true)]
-    BareServer(Bare),
     /// Measures a service with thousands of instances
     Scale(Scale),
     /// The service of `scale` (started by it)
@@ -119,63 +96,48 @@ enum Command {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
     Create,
-    Gateway,
     Endpoint,
     Haproxy,
-    Clients,
     Memory,
     Backup,
     Downtime,
     Archiver,
     Watcher,
     Replay,
-    Archive,
     Defrag,
     History,
-    Import,
-    Analyze,
 }
 
 impl Part {
     fn name(self) -> &'static str {
         match self {
             Self::Create => "create",
-            Self::Gateway => "gateway",
             Self::Endpoint => "endpoint",
             Self::Haproxy => "haproxy",
-            Self::Clients => "clients",
             Self::Memory => "memory",
             Self::Backup => "backup",
             Self::Downtime => "downtime",
             Self::Archiver => "archiver",
             Self::Watcher => "watcher",
             Self::Replay => "replay",
-            Self::Archive => "archive",
             Self::Defrag => "defrag",
             Self::History => "history",
-            Self::Import => "import",
-            Self::Analyze => "analyze",
         }
     }
 
     async fn measure(self, bench: &mut Bench) -> Result<Section> {
         match self {
             Self::Create => create::measure(bench).await,
-            Self::Gateway => gateway::measure(bench).await,
             Self::Endpoint => endpoint::measure(bench).await,
             Self::Haproxy => haproxy::measure(bench).await,
-            Self::Clients => clients::measure(bench).await,
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
             Self::Downtime => backup::measure_downtime(bench).await,
             Self::Archiver => archiver::measure(bench).await,
             Self::Watcher => watcher::measure(bench).await,
             Self::Replay => replay::measure(bench).await,
-            Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::History => history::measure(bench).await,
-            Self::Import => import::measure(bench).await,
-            Self::Analyze => analyze::measure(bench).await,
         }
     }
 }
@@ -186,13 +148,9 @@ struct Bench {
     dir: PathBuf,
     quick: bool,
     haproxy: Option<PathBuf>,
-    minio: Option<PathBuf>,
     go_clients: Option<PathBuf>,
     etcd_version: String,
     used_version: Option<String>,
-    connections: usize,
-    import_megabytes: Option<u64>,
-    analyze_megabytes: Option<u64>,
 }
 
 impl Bench {
@@ -219,7 +177,6 @@ impl Bench {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match &arguments.command {
-        Some(Command::BareServer(bare)) => bare::run(bare).map(|()| ExitCode::SUCCESS),
         Some(Command::Simulated(simulated)) => scale::service::run(simulated).map(|()| ExitCode::SUCCESS),
         Some(Command::Scale(_)) | None => run(&arguments),
     };
@@ -293,13 +250,9 @@ async fn measure_parts(arguments: &Arguments, dir: &Path) -> Result<Report> {
         dir: dir.to_owned(),
         quick: arguments.quick,
         haproxy: arguments.haproxy.clone(),
-        minio: arguments.minio.clone(),
         go_clients: arguments.go_clients.clone(),
         etcd_version: arguments.etcd.clone().map_or_else(instance::recommended_version, Ok)?,
         used_version: None,
-        connections: arguments.connections.into(),
-        import_megabytes: arguments.import_megabytes,
-        analyze_megabytes: arguments.analyze_megabytes,
     };
     let mut sections = Vec::new();
     for part in Part::value_variants() {

@@ -65,14 +65,14 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     Ok(section)
 }
 
-pub async fn time_restore(server: &Server, parameters: Value) -> Result<f64> {
+async fn time_restore(server: &Server, parameters: Value) -> Result<f64> {
     let restored = Instance::restore_with(server, parameters, FIRST_KEY).await?;
     let seconds = restored.first_answer.as_secs_f64();
     restored.delete(server).await?;
     Ok(seconds)
 }
 
-pub async fn write_entries(instance: &Instance, entries: u64) -> Result<()> {
+async fn write_entries(instance: &Instance, entries: u64) -> Result<()> {
     let (mut tasks, client) = (JoinSet::new(), client(instance.endpoint, &instance.credentials).await?);
     for writer in 0..WRITERS {
         let mut client = client.clone();
@@ -86,7 +86,7 @@ pub async fn write_entries(instance: &Instance, entries: u64) -> Result<()> {
     tasks.join_all().await.into_iter().collect()
 }
 
-pub async fn await_archived(server: &Server, instance: &Instance) -> Result<()> {
+async fn await_archived(server: &Server, instance: &Instance) -> Result<()> {
     let read = client(instance.endpoint, &instance.credentials).await?.get(FIRST_KEY, None).await?;
     let revision = read.header().context("a response without a header")?.revision();
     poll_with_interval(POLL_INTERVAL, "the archive to catch up", async || {

@@ -27,11 +27,6 @@ impl Server {
     /// Starts a service with its data in `home/data`, and waits until it is ready. Rate limits and quotas are lifted.
     /// Other settings keep their defaults, including the request log, which goes to a file.
     pub async fn start(cetcd: &Path, home: &Path) -> Result<Self> {
-        Self::start_with(cetcd, home, &[]).await
-    }
-
-    /// Like [`Self::start`], with additional environment variables.
-    pub async fn start_with(cetcd: &Path, home: &Path, settings: &[(&str, &str)]) -> Result<Self> {
         let data = home.join("data");
         fs::create_dir_all(home)?;
         let log = home.join("serve.log");
@@ -48,7 +43,7 @@ impl Server {
         command.env("CETCD_LIMITS_REQUESTS_PER_SECOND", "0").env("CETCD_LIMITS_INSTANCES_PER_REGION", "50");
         // The parts that measure the archive turn it on.
         command.env("CETCD_BACKUP_ARCHIVE", "false");
-        command.env("CETCD_CONSOLE_KEYS", "read").envs(settings.iter().copied());
+        command.env("CETCD_CONSOLE_KEYS", "read");
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // A separate process group shields the service from Ctrl-C, so that the benchmark can clean up first.
         command.process_group(0);

@@ -1,13 +1,13 @@
 //! Compares cetcd's restores with manual ones: the time to restore into a new instance of one member, and the client
 //! downtime of a restore in place.
 
-use std::{path::Path, time::Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
 use serde_json::json;
 
-use super::{BackupFixture, SavedSnapshots, data::FIRST_KEY, tools::EtcdTools};
+use super::{BackupFixture, SavedSnapshots, data::FIRST_KEY};
 use crate::{
     Bench, by_hand,
     etcd::{await_first_read, client},
@@ -157,18 +157,8 @@ async fn time_by_hand(
     members: &[Process],
     round: usize,
 ) -> Result<(f64, f64)> {
-    restore_by_hand(&subject.tools, &saved.file, members, &subject.baseline_path(&format!("restored-{round}"))).await
-}
-
-/// Restores a snapshot file manually. Returns the seconds until the first read, and the seconds that `etcdutl` took.
-/// The members' data goes to `dir`, which is removed afterwards.
-pub async fn restore_by_hand(
-    tools: &EtcdTools,
-    snapshot: &Path,
-    members: &[Process],
-    dir: &Path,
-) -> Result<(f64, f64)> {
-    let mut prepared = by_hand::prepare(members, dir)?;
+    let dir = subject.baseline_path(&format!("restored-{round}"));
+    let mut prepared = by_hand::prepare(members, &dir)?;
     let flag = |ordinal: usize, name: &str| {
         let value = prepared.flag(ordinal, name).with_context(|| format!("a restored member without --{name}"))?;
         Ok(format!("--{name}={value}"))
@@ -177,7 +167,7 @@ pub async fn restore_by_hand(
         |ordinal| RESTORE_TOOL_FLAGS.into_iter().map(|name| flag(ordinal, name)).collect::<Result<Vec<String>>>();
     let flags: Vec<_> = (0..members.len()).map(flags_of).collect::<Result<_>>()?;
     let began = Instant::now();
-    try_join_all(flags.iter().map(|flags| tools.time_snapshot_restore(snapshot, flags, dir))).await?;
+    try_join_all(flags.iter().map(|flags| subject.tools.time_snapshot_restore(&saved.file, flags, &dir))).await?;
     let tool = began.elapsed().as_secs_f64();
     let running = prepared.start()?;
     await_first_read(prepared.addresses[0], &prepared.credentials, FIRST_KEY).await?;

@@ -148,7 +148,7 @@ pub async fn take_snapshot(server: &Server, id: &str, name: &str, pause: Duratio
 }
 
 /// Waits for the snapshot's automatic restore test, and returns its duration in seconds.
-pub async fn await_restore_test(server: &Server, id: &str, name: &str) -> Result<f64> {
+async fn await_restore_test(server: &Server, id: &str, name: &str) -> Result<f64> {
     let backup = poll_until(&format!("the proof of {name}"), async || {
         let backup = describe_backup(server, id, name).await?;
         match backup["ProofState"].as_str() {
@@ -178,10 +178,7 @@ async fn describe_backup(server: &Server, id: &str, name: &str) -> Result<Value>
 }
 
 /// Runs `work`, and returns its result with the peak growth of the memory of `serve`, in MiB.
-pub async fn with_memory_growth<T>(
-    server: &Server,
-    work: impl Future<Output = Result<T>>,
-) -> Result<(T, ResidentMemory)> {
+async fn with_memory_growth<T>(server: &Server, work: impl Future<Output = Result<T>>) -> Result<(T, ResidentMemory)> {
     let before = resident_memory(server.pid())?;
     let mut most = before;
     let mut work = std::pin::pin!(work);

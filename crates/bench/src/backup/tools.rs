@@ -57,13 +57,6 @@ impl EtcdTools {
         run_timed(command, &files.dir).await
     }
 
-    /// Runs `etcdutl snapshot status`, and returns how many seconds it took.
-    pub async fn time_snapshot_status(&self, snapshot: &Path, dir: &Path) -> Result<f64> {
-        let mut command = Command::new(&self.restore);
-        command.args(["snapshot", "status"]).arg(snapshot);
-        run_timed(command, dir).await
-    }
-
     /// Runs `etcdutl snapshot restore` with these extra flags. The tool verifies the file's hash itself.
     pub async fn time_snapshot_restore(&self, snapshot: &Path, flags: &[String], dir: &Path) -> Result<f64> {
         let mut command = Command::new(&self.restore);

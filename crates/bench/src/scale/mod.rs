@@ -24,8 +24,7 @@ use serde_json::{Value, json};
 use crate::{
     api::ApiClient,
     figures::{Latencies, median, to_f64},
-    gateway::signed_request,
-    load::LoadGenerator,
+    load,
     machine::Machine,
     processes::{self, processor_seconds, resident_memory},
     report::{Report, Row, Section, Target},
@@ -248,10 +247,10 @@ impl Service {
     /// The 99th percentile in milliseconds of an action without parameters, one request after the other.
     async fn p99_latency_ms(&self, action: &str) -> Result<f64> {
         let address = self.api.host.parse().context("where the API is served")?;
-        let load = LoadGenerator { address, request: signed_request(&self.api, action), connections: 1, threads: 1 };
-        let length = load.send_once().await?.body.len();
-        let outcome = tokio::task::spawn_blocking(move || load.run(length, Duration::from_secs(5))).await??;
-        Ok(Latencies::new(outcome.latencies).quantile_ms(990))
+        let request = self.api.signed_request(action);
+        let repeat = move || load::repeat(address, &request, Duration::from_secs(5));
+        let latencies = tokio::task::spawn_blocking(repeat).await??;
+        Ok(Latencies::new(latencies).quantile_ms(990))
     }
 
     /// Returns the milliseconds from the response to a change until a member is stopped for it.
