@@ -137,3 +137,20 @@ def test_restore_has_a_row_and_a_rolled_back_revision_can_be_restored(server, ho
     assert client.prefix("/") == {"/kept/a": "1", "/lost/a": "1"}
     assert [one["RolledBack"] for one in listed["Changes"]] == [False, False]
     assert [one["Revision"] for one in listed["Restores"]] == [lost, kept]
+
+
+def test_undo_keeps_its_label_after_a_restore(server, hosted):
+    instance, client = hosted
+    archive.enable(server, instance)
+    target = fill(client, "/a/", 200, "value")
+    delete_folder(client, "/a/")
+    cetcd(server, "undo", instance, "--prefix", "/a/", "--to", str(target))
+    kept = client.put("/kept", "1")
+    archive.archived(server, instance, client.put("/lost", "1"))
+
+    cetcd(server, "restore", instance, "--revision", str(kept), "--replace")
+    archive.wait(server, instance, "a new timeline", lambda found: len({span["Timeline"] for span in found["Spans"]}) == 2)
+    until("the client has reconnected", client.answers)
+
+    summaries = [one["Summary"] for one in history(server, instance)["Changes"]]
+    assert f"undo to revision {target}: created 200 keys in /a/" in summaries

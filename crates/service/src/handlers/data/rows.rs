@@ -294,8 +294,10 @@ impl PageBuilder<'_> {
         self.callers.annotate(writes, timeline);
         if !self.histories.others.iter().any(|other| other == timeline) {
             key_imports::annotate(self.imports, &self.histories.branch, writes);
+        }
+        if let Some(branch) = self.histories.branch_of(timeline) {
             for write in &mut *writes {
-                write.undo = self.undos.find(&self.histories.branch, write.revision);
+                write.undo = self.undos.find(branch, write.revision);
             }
         }
 

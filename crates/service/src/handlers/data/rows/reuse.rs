@@ -71,7 +71,8 @@ impl PageBuilder<'_> {
     fn cache_key(&self, stretch: &HistoryRange<'_>, after: Option<&Cursor>) -> [u8; 32] {
         let viewer = (&self.request, self.language, self.shows_callers);
         let place = (&stretch.timeline, stretch.revisions.start(), after, self.response.changes.len());
-        let cluster = (self.roots.all(), &self.histories.branch, &self.histories.others);
+        let branch = self.histories.branch_of(&stretch.timeline);
+        let cluster = (self.roots.all(), &self.histories.branch, &self.histories.others, branch);
         let records = (&self.undos, self.imports, self.callers.fingerprint());
         Sha256::digest(format!("{viewer:?} {place:?} {cluster:?} {records:?}")).into()
     }

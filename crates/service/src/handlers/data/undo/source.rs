@@ -1,6 +1,6 @@
 //! Chooses the history that an undo reads from, among the data that [`Restorable`] offers. No I/O.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use cetcd_api::Error;
 use cetcd_archive::is_fed_by_watch;
@@ -55,6 +55,8 @@ pub(in super::super) struct Histories {
     pub own: Vec<String>,
     /// Those that it is known not to continue.
     pub others: Vec<String>,
+    /// The IDs of the former branches, by their timelines.
+    former: HashMap<String, String>,
     branches: Branches,
 }
 
@@ -78,6 +80,7 @@ impl Histories {
         snapshots: &[Arc<Snapshot>],
     ) -> Self {
         let (mut own, mut others, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+        let mut former = HashMap::new();
         for (age, TimelineSummary { id, cluster_id, branch, .. }) in timelines.iter().rev().enumerate() {
             // An earlier release recorded no branch, and a new timeline may not have its first base yet.
             let seems_own =
@@ -89,6 +92,9 @@ impl Histories {
                 continue;
             }
             others.push(id.clone());
+            if let Some(branch) = branch.as_ref().filter(|_| !is_own) {
+                former.insert(id.clone(), branch.id.clone());
+            }
             if running.ancestry.abandons(branch.as_ref()) {
                 continue;
             }
@@ -117,7 +123,15 @@ impl Histories {
         of_snapshots.sort_by_key(|(is_restorable, copy)| (!is_restorable, *copy.revisions.end()));
         copies.extend(of_snapshots.into_iter().map(|(_, copy)| copy));
         let branches = Branches { current: running.revision, fork: running.fork, others: copies };
-        Self { branch: running.branch, own, others, branches }
+        Self { branch: running.branch, own, others, former, branches }
+    }
+
+    /// The ID of the branch on which a timeline was written, if that is known.
+    pub fn branch_of(&self, timeline: &str) -> Option<&str> {
+        if self.others.iter().any(|other| other == timeline) {
+            return self.former.get(timeline).map(String::as_str);
+        }
+        Some(self.branch.as_str())
     }
 
     /// The revision at which the running cluster's branch forked.
@@ -234,6 +248,16 @@ mod tests {
         let histories = histories("2-b", RunningCluster { ancestry, ..RunningCluster::default() });
         assert_eq!(histories.source_for_revision(None, 15).ok(), Some(Source::Cluster));
         assert_eq!(histories.source_for_revision(Some("1-a"), 15).ok(), Some(Source::Timeline("1-a".to_owned())));
+    }
+
+    #[test]
+    fn a_timeline_from_before_a_restore_keeps_its_branch() {
+        let restored = histories("2-b", RunningCluster::default());
+        let branches = ["1-a", "2-b", CURRENT_TIMELINE].map(|timeline| restored.branch_of(timeline));
+        assert_eq!(branches, [Some("a"), Some("b"), Some("b")]);
+
+        let diverged = histories("2-watch-b", RunningCluster { has_diverged: true, ..RunningCluster::default() });
+        assert_eq!(diverged.branch_of("2-watch-b"), None);
     }
 
     #[test]
