@@ -23,6 +23,11 @@ pub(super) fn next_step(inputs: &Inputs<'_>) -> Option<Plan> {
         return None;
     }
 
+    // The pause may have ended after `changes::upkeep` excused a member. The next observation then stops the upkeep.
+    if inputs.observed.members.iter().any(|member| member.serving().is_none()) {
+        return None;
+    }
+
     let member = next_member(inputs, &upkeep.defragmented)?;
     let because = Fact::MostlyFreePages { ordinals: vec![member.ordinal] };
     if let Some(wait) = defragment::await_snapshot(inputs) {

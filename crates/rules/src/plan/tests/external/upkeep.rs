@@ -187,6 +187,18 @@ fn defragmented_member_must_serve_by_the_end_of_the_pause() {
 }
 
 #[test]
+fn pause_that_ends_between_check_and_plan_excuses_no_member() {
+    let mut cluster = Attached::fragmented();
+    cluster.run(1);
+    cluster.set_health(1, Health::NotAsked);
+    cluster.run(59);
+
+    let (instance, status, observed) = &cluster.world;
+    let step = eager().plan(instance, status, observed, at(cluster.second));
+    assert!(!matches!(step, Step::Act(_)), "{step:?}");
+}
+
+#[test]
 fn failed_or_lost_step_is_not_repeated() {
     let mut failed = Attached::fragmented();
     let action = failed.start_step().expect("a first step");
