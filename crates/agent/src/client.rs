@@ -179,7 +179,7 @@ impl AgentClient {
             return Ok(answer);
         }
         let status = answer.status();
-        let text = answer.into_body().collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
+        let text = answer.into_body().collect().await.map_or_default(http_body_util::Collected::to_bytes);
         Err(self.unreachable_error(format!("{status}: {}", String::from_utf8_lossy(&text))))
     }
 

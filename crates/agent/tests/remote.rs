@@ -335,7 +335,7 @@ async fn only_the_control_plane_that_the_agent_was_made_for_is_let_in() {
     .unwrap();
     let refused = stranger.remove(&id(), 0).await.unwrap_err();
     assert!(matches!(refused, Error::Unreachable { .. }), "{refused}");
-    assert!(fixture.asked().is_empty());
+    assert_eq!(fixture.asked(), [""; 0]);
 }
 
 async fn next(mut changes: broadcast::Receiver<InstanceId>) -> InstanceId {

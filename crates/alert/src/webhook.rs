@@ -62,7 +62,7 @@ impl Webhook {
 
     /// Scheme, host and port, for logs.
     pub fn origin(&self) -> String {
-        let authority = self.uri.authority().map(http::uri::Authority::as_str).unwrap_or_default();
+        let authority = self.uri.authority().map_or_default(http::uri::Authority::as_str);
         format!("{}://{authority}", self.uri.scheme_str().unwrap_or_default())
     }
 

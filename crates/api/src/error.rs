@@ -124,7 +124,7 @@ impl Error {
         let backticks: Vec<usize> = text.match_indices('`').map(|(at, _)| at).collect();
 
         let mut spans = Vec::new();
-        for pair in backticks.chunks_exact(2) {
+        for pair in backticks.as_chunks::<2>().0 {
             let (open, close) = (pair[0], pair[1]);
             let code = &text[open + 1..close];
             if parameter_name(code).is_some() {

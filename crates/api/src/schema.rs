@@ -164,7 +164,7 @@ fn string(info: &FieldInfo) -> Value {
 
 fn integer(info: &FieldInfo, min: i128, max: i128) -> Value {
     let number = |number: i128| {
-        u64::try_from(number).map_or_else(|_| i64::try_from(number).map(Value::from).unwrap_or_default(), Value::from)
+        u64::try_from(number).map_or_else(|_| i64::try_from(number).map_or_default(Value::from), Value::from)
     };
     let mut schema = json!({ "type": "integer" });
     if info.one_of.is_empty() {

@@ -213,7 +213,7 @@ impl ArchiveRecord {
     /// A timeline in which the original has archived writes after this service had left it.
     pub fn conflicting_timeline(&self) -> Option<&str> {
         let conflicts = |(id, handover): &(&String, &Handover)| {
-            let reached = self.timelines.iter().find(|one| one.id == **id).map(|one| one.reached).unwrap_or_default();
+            let reached = self.timelines.iter().find(|one| one.id == **id).map_or_default(|one| one.reached);
             handover.original_has_later_writes(reached)
         };
         self.handovers.iter().find(conflicts).map(|(id, _)| id.as_str())

@@ -22,6 +22,7 @@ mod seal;
 mod segment;
 mod shared;
 mod spool;
+#[cfg(test)]
 mod synthetic;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Fills a new archive with synthetic objects, so that it looks like an old and busy one in benchmarks.
+//! Fills a new archive with synthetic objects, so that it looks like an old and busy one in tests.
 
 use std::ops::Range;
 

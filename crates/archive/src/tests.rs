@@ -46,6 +46,10 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
+    pub async fn with_segment(range: RangeInclusive<u64>) -> Self {
+        Self::with(&[range]).await
+    }
+
     pub async fn with(ranges: &[RangeInclusive<u64>]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let objects: Arc<dyn ObjectStore> = Arc::new(LocalStore::new(dir.path()));
@@ -284,7 +288,7 @@ async fn lost_tail_and_mismatch_are_gaps() {
 
 #[tokio::test]
 async fn skipped_entries_stay_a_gap_until_and_after_the_next_base() {
-    let fixture = Fixture::with(&[1..=10]).await;
+    let fixture = Fixture::with_segment(1..=10).await;
     for bases in [&[2][..], &[2, 30]] {
         let (mut record, _) = aged(&fixture.timeline(bases).await, 0);
         assert_eq!(record.gaps(), []);
@@ -313,7 +317,7 @@ fn a_base_follows_an_alarm_once_it_can_be_later() {
 
 #[tokio::test]
 async fn timeline_without_a_base_keeps_its_branch_after_it_ends() {
-    let fixture = Fixture::with(&[1..=10]).await;
+    let fixture = Fixture::with_segment(1..=10).await;
     let (listed, catalog) = aged(&fixture.timeline(&[]).await, 0);
     let branch = Some(derived::branch_from_derived_id(2, "1-0-0-1"));
     let current = Current { branch: branch.clone(), ..listed.current.unwrap() };

@@ -45,7 +45,7 @@ pub(super) async fn adjust_to_client_writes(
     pace: &RateLimit,
 ) -> Infallible {
     if is_urgent(origin) {
-        return std::future::pending().await;
+        std::future::pending::<()>().await;
     }
     let mut samples = RaftIndexSamples::default();
     loop {

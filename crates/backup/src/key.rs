@@ -3,7 +3,7 @@
 use std::fmt;
 
 use cetcd_core::{Entropy, InstanceId};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 

@@ -170,7 +170,7 @@ impl Report {
 
 fn table(sections: &[Section]) -> Table {
     let mut table = Table::new();
-    table.load_preset(ASCII_MARKDOWN);
+    table.load_style(ASCII_MARKDOWN);
     table.set_header(["measured", "cetcd", "compared with", "ratio", "target", ""]);
     for section in sections {
         for row in &section.rows {

@@ -204,7 +204,7 @@ impl Addresses {
         let is_allowed = |source: IpAddr| networks().any(|network| network.contains(&source));
         let admits =
             |ip: IpAddr| if ip.is_loopback() { source_ip_for(ip).is_some_and(is_allowed) } else { is_local_ip(ip) };
-        let targets = self.public().filter(|_| self.is_on_server).map(resolve).unwrap_or_default();
+        let targets = self.public().filter(|_| self.is_on_server).map_or_default(resolve);
         !targets.is_empty() && targets.into_iter().all(admits)
     }
 }

@@ -139,10 +139,10 @@ pub fn await_transfer(
         let under_way = begun.iter().find(|task| task.life_state == "process");
         let trouble = under_way.map(|task| describe_task_error(client, task)).transpose()?.unwrap_or_default();
         let transfer = if under_way.is_some() { transfer()? } else { None };
-        let (bytes, expected) = transfer.map(|one| (one.transferred_bytes, one.expected_bytes)).unwrap_or_default();
+        let (bytes, expected) = transfer.map_or_default(|one| (one.transferred_bytes, one.expected_bytes));
 
         // Only the tasks decide the outcome: the instance may have been deleted since they were read.
-        let instance = client.instance(id).map(|instance| instance_state_line(&instance)).unwrap_or_default();
+        let instance = client.instance(id).map_or_default(|instance| instance_state_line(&instance));
         progress.show_transfer(&instance, bytes, expected);
         progress.report_problem(&trouble);
         if under_way.is_none() {

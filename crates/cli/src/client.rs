@@ -232,7 +232,7 @@ impl Client {
         let answer =
             self.call(&DescribeEtcdInstancesRequest { instance_ids: Some(vec![id.into()]), ..Default::default() })?;
         answer.items(|f| f.etcds).into_iter().next().ok_or_else(|| {
-            let region = self.chosen_region().map(|region| format!(" in {region}")).unwrap_or_default();
+            let region = self.chosen_region().map_or_default(|region| format!(" in {region}"));
             let message = format!("instance {id} does not exist{region}. List the instances with `cetcd list`");
             not_found(message, answer.request_id())
         })

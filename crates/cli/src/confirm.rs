@@ -94,7 +94,7 @@ pub fn prompt_for_request(client: &Client, action: &ActionInfo, parameters: &Map
         .or(id)
         .or_else(|| parameters.values().find_map(Value::as_str))
         .unwrap_or("yes");
-    let backups = id.map(|id| BackupSummary::fetch(client, id)).unwrap_or_default();
+    let backups = id.map_or_default(|id| BackupSummary::fetch(client, id));
     let subject = instance.map_or_else(|| name.to_owned(), instance_label);
     let loss = losses::describe(action.name, parameters, &subject, instance.is_some_and(is_external), &backups);
     explain_loss(client, loss.as_deref().unwrap_or(action.doc));

@@ -108,7 +108,7 @@ impl Context {
     }
 
     fn label(&self, name: &str) -> String {
-        let caller = self.caller.as_ref().map(|caller| format!(" ({caller})")).unwrap_or_default();
+        let caller = self.caller.as_ref().map_or_default(|caller| format!(" ({caller})"));
         format!("context {name}{caller}")
     }
 

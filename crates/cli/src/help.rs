@@ -50,7 +50,7 @@ fn groups(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
 /// The line that describes a command in a list.
 fn summary(command: &Command) -> String {
     let names = command.get_name_and_visible_aliases().join(", ");
-    format!("  {names:15}{}\n", command.get_about().map(ToString::to_string).unwrap_or_default())
+    format!("  {names:15}{}\n", command.get_about().map_or_default(ToString::to_string))
 }
 
 /// Replaces the top-level help with one that fits on a screen.
@@ -168,7 +168,7 @@ mod tests {
         let root = command();
         for (path, command) in crate::declaration::all_subcommands(&root) {
             for argument in command.get_arguments() {
-                let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+                let help = argument.get_help().map_or_default(ToString::to_string);
                 let is_declared = argument.get::<InstanceName>().is_some();
                 assert!(is_declared || !help.starts_with("Name or ID of the instance"), "{path}");
             }

@@ -88,7 +88,7 @@ fn find_unresolved(client: &Client, name: &str) -> Result<Option<Reply<Etcd>>> {
     let mut found = if InstanceId::parse(name).is_some() {
         let request = DescribeEtcdInstancesRequest { instance_ids: Some(vec![name.into()]), ..Default::default() };
         let reply = unless_refused(client.api().call(&request).map_err(Into::into))?;
-        reply.map(|reply| reply.items(|f| f.etcds)).unwrap_or_default()
+        reply.map_or_default(|reply| reply.items(|f| f.etcds))
     } else {
         instances(client)?.into_iter().filter(|one| one.name == name).collect()
     };

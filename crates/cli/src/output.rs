@@ -100,7 +100,7 @@ pub enum Format {
 /// A table without lines. If `stream` is a terminal, the table fits its width.
 pub fn table(headings: &[&str], rows: Vec<Vec<String>>, stream: &Term) -> String {
     let mut table = Table::new();
-    table.load_preset(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
+    table.load_style(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
     let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
     table.add_rows(rows.clone());
     for column in table.column_iter_mut() {
@@ -173,9 +173,7 @@ fn identifiers(data: &Value) -> Vec<String> {
         Value::Object(one) if one.contains_key(Etcd::FIELD.vpc_id.name) && one.contains_key(INSTANCE_ID) => {
             identifiers(&one[INSTANCE_ID])
         }
-        Value::Object(one) => {
-            IDENTIFIER_FIELDS.iter().find_map(|field| one.get(*field)).map(identifiers).unwrap_or_default()
-        }
+        Value::Object(one) => IDENTIFIER_FIELDS.iter().find_map(|field| one.get(*field)).map_or_default(identifiers),
         Value::Null => Vec::new(),
         other => vec![text(other)],
     }

@@ -84,7 +84,7 @@ fn argument_for<'a>(path: &str, invoked: &Invocation<'a>) -> Option<&'a Arg> {
     let arguments = || invoked.command().get_arguments();
     let is_typed = |argument: &Arg| invoked.is_on_command_line(argument.get_id().as_str());
     let declaring = |parameter: &str| {
-        let declared = |argument: &Arg| argument.get::<Parameters>().map(|all| all.0).unwrap_or_default();
+        let declared = |argument: &Arg| argument.get::<Parameters>().map_or_default(|all| all.0);
         let candidates = arguments().filter(|argument| declared(argument).contains(&parameter));
         candidates.min_by_key(|argument| (!is_typed(argument), declared(argument).len()))
     };

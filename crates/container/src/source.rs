@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn database_without_a_wal_is_a_possible_loss() {
         assert!(matches!(data_loss_warnings(&Summary::default())[..], [("MayLackLastWrites", _)]));
-        assert!(data_loss_warnings(&Summary { had_checksum: true, ..Summary::default() }).is_empty());
+        assert_eq!(data_loss_warnings(&Summary { had_checksum: true, ..Summary::default() }), []);
     }
 
     #[test]

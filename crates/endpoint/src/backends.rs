@@ -233,7 +233,7 @@ impl Backends {
         let state = self.lock();
         let current = state.current.iter().find(|backend| backend.address == address);
         let backend = current.or_else(|| state.draining.get(&address).map(|former| &former.backend));
-        backend.map(|backend| backend.shutdown_detector()).unwrap_or_default()
+        backend.map_or_default(|backend| backend.shutdown_detector())
     }
 
     /// Returns the members in the order in which to try them.

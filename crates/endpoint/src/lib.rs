@@ -60,8 +60,6 @@ pub struct Options {
     pub max_connections: usize,
     /// How often the routes are reread and the status is written if no event triggers that.
     pub refresh: Duration,
-    /// Whether traffic is counted by source address. The benchmark turns this off to measure its cost.
-    pub counts_clients: bool,
 }
 
 impl Options {
@@ -78,7 +76,6 @@ impl Options {
             half_closed_idle: Duration::from_mins(1),
             max_connections: 4096,
             refresh: Duration::from_secs(3),
-            counts_clients: true,
         }
     }
 }

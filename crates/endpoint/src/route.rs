@@ -546,7 +546,7 @@ async fn connect_and_relay(
         }
         candidate.record_success();
 
-        let local = backend.local_addr().ok().filter(|_| shared.options.counts_clients);
+        let local = backend.local_addr().ok();
         let tracked = local.map(|local| shared.clients.track(peer.ip().to_canonical(), local, address));
         let source = tracked.as_ref().map(|tracked| &*tracked.bytes);
         let sent = std::mem::take(greeting).len() as u64;

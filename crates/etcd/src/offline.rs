@@ -63,7 +63,7 @@ fn parse_peer(text: &[u8]) -> io::Result<Peer> {
     Ok(Peer {
         id: kept["id"].as_u64().ok_or_else(corrupt_wal_error)?,
         started: text(&kept["name"]).is_some_and(|name| !name.is_empty()),
-        urls: kept["peerURLs"].as_array().map(|urls| urls.iter().filter_map(text).collect()).unwrap_or_default(),
+        urls: kept["peerURLs"].as_array().map_or_default(|urls| urls.iter().filter_map(text).collect()),
         learner: kept["isLearner"].as_bool().unwrap_or_default(),
     })
 }

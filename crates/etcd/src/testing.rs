@@ -120,7 +120,7 @@ fn write_bucket_pages(pages: &mut Vec<Vec<u8>>, entries: &Entries) -> u64 {
         let number = page_count(pages);
         let elements: Vec<_> = now.iter().map(|(key, value)| (key.clone(), value.clone(), 0)).collect();
         pages.push(leaf(number, &elements));
-        level.push((now.first().map(|(key, _)| key.clone()).unwrap_or_default(), number));
+        level.push((now.first().map_or_default(|(key, _)| key.clone()), number));
         rest = later;
         if rest.is_empty() {
             break;

@@ -34,7 +34,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/libraries.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"04639a4a3feab7a4a94da942ed73a4a2""#,
+        etag: r#"W/"820686a62c76ff234b494cf3085801e5""#,
         brotli: include_bytes!("assets/libraries.js.br"),
         gzip: include_bytes!("assets/libraries.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"7180b9db95d5aece6ca31b47679a5137""#,
+        etag: r#"W/"ad0b524e7cff323bf56b16eee2c92586""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

@@ -24,7 +24,7 @@ impl tc3::Headers for HeaderValues<'_> {
 /// The host that the client may have signed: the Host header, or `:authority` in HTTP/2.
 pub(crate) fn raw_host(parts: &Parts) -> &str {
     match header(parts, HOST) {
-        "" => parts.uri.authority().map(http::uri::Authority::as_str).unwrap_or_default(),
+        "" => parts.uri.authority().map_or_default(http::uri::Authority::as_str),
         host => host,
     }
 }

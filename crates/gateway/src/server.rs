@@ -182,7 +182,7 @@ fn strip_path_prefix(uri: &Uri, path: &str) -> Option<Uri> {
     if !rest.is_empty() && !rest.starts_with('/') {
         return None;
     }
-    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let query = uri.query().map_or_default(|query| format!("?{query}"));
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = Some(format!("/{}{query}", rest.trim_start_matches('/')).parse().ok()?);
     Uri::from_parts(parts).ok()

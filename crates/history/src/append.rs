@@ -85,7 +85,7 @@ impl Appender<'_> {
             Head { version, created, written: revision, lease, was_permanent, size, hash, traits }
         });
         self.heads.set(&key, new, old.is_some())?;
-        let traits = |head: Option<Head>| head.map(|head| head.traits).unwrap_or_default();
+        let traits = |head: Option<Head>| head.map_or_default(|head| head.traits);
         let is_kept = new.zip(old).is_some_and(|(new, old)| new.hash == old.hash);
         let effect = Effect {
             revision,

@@ -121,11 +121,7 @@ impl ReportedRevision {
         let hash = write.put.as_ref().map(|(value, _)| value.hash);
         let (effect, old) = to.apply((self.revision, *sub), write.key, write.put)?;
         if self.events.len() < MAX_COMPARED_EVENTS {
-            self.events.push(Event {
-                key: effect.key.clone(),
-                hash,
-                previous: old.map(Head::state).unwrap_or_default(),
-            });
+            self.events.push(Event { key: effect.key.clone(), hash, previous: old.map_or_default(Head::state) });
         }
         let weight = 1024 + 2 * effect.key.len() + effect.values[0].as_ref().map_or(0, Vec::len);
         self.effects.push((effect, hash));

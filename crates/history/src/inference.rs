@@ -49,7 +49,7 @@ impl InferenceTrial {
             Body::Txn { compares, success, failure } => {
                 let mut has_succeeded = true;
                 for compare in compares {
-                    let state = to.heads.get(&compare.key)?.map(Head::state).unwrap_or_default();
+                    let state = to.heads.get(&compare.key)?.map_or_default(Head::state);
                     let Some(outcome) = compare.evaluate(state) else { return Ok(false) };
                     has_succeeded &= outcome;
                     is_settled &= self.is_state_certain(DeletionScope::Range(&compare.key, &[]));

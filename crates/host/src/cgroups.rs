@@ -19,7 +19,7 @@ impl Cgroups {
 
     /// Reads the content of `/proc/PID/cgroup`.
     pub fn parse(text: &str) -> Self {
-        Self(ProcessCGroups::from_read(text.as_bytes()).map(|groups| groups.0).unwrap_or_default())
+        Self(ProcessCGroups::from_read(text.as_bytes()).map_or_default(|groups| groups.0))
     }
 
     /// The group in cgroup v2.

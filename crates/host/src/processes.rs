@@ -168,14 +168,14 @@ fn has_listening_socket(table: impl BufRead, sockets: &BTreeSet<u32>) -> io::Res
 
 /// Returns B for every block 127.B.0.0/16 in which something listens.
 pub fn listening_loopback_blocks() -> BTreeSet<u8> {
-    fs::read_to_string("/proc/net/tcp").map(|table| parse_loopback_blocks(&table)).unwrap_or_default()
+    fs::read_to_string("/proc/net/tcp").map_or_default(|table| parse_loopback_blocks(&table))
 }
 
 fn parse_loopback_blocks(table: &str) -> BTreeSet<u8> {
     // The parser needs only the byte order.
     let is_little_endian = cfg!(target_endian = "little");
     let system = ExplicitSystemInfo { boot_time_secs: 0, ticks_per_second: 0, page_size: 0, is_little_endian };
-    let sockets = TcpNetEntries::from_read(table.as_bytes(), &system).map(|all| all.0).unwrap_or_default();
+    let sockets = TcpNetEntries::from_read(table.as_bytes(), &system).map_or_default(|all| all.0);
 
     let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen);
     let blocks = listeners.filter_map(|socket| match socket.local_address.ip() {
@@ -248,7 +248,7 @@ mod tests {
         let took = began.elapsed();
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(found.environment.is_empty());
+        assert_eq!(found.environment, [] as [u8; 0]);
         assert!(took < EXEC_TIMEOUT, "{took:?}");
     }
 

@@ -68,7 +68,7 @@ impl ProxyMode {
         let direct = first_set(&["no_proxy"]);
         // The matcher would apply `*` only to host names, not to addresses.
         if self == Self::None || direct == "*" {
-            return Matcher::builder().build();
+            return Matcher::builder().build_lossy();
         }
 
         let http = if self == Self::HttpsOnly { String::new() } else { first_set(&["http_proxy", "all_proxy"]) };
@@ -76,7 +76,7 @@ impl ProxyMode {
         if https.is_empty() && self == Self::WithHttpFallback {
             https.clone_from(&http);
         }
-        Matcher::builder().http(http).https(https).no(direct).build()
+        Matcher::builder().http(http).https(https).no(direct).build_lossy()
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     async fn asked(to: &'static str) -> Vec<String> {
         let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://user:secret@{}", proxy.local_addr().unwrap());
-        let client = Client::with_proxies(Options::default(), Matcher::builder().all(address).build());
+        let client = Client::with_proxies(Options::default(), Matcher::builder().all(address).build_lossy());
         let request = tokio::spawn(async move { client.fetch(Request::get(to).body(Bytes::new()).unwrap()).await });
         let mut lines = BufReader::new(proxy.accept().await.unwrap().0).lines();
         let mut all = Vec::new();
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn proxy_credentials_are_not_sent_to_servers() {
-        let rules = Matcher::builder().all("http://user:secret@127.0.0.1:1").no("direct.example").build();
+        let rules = Matcher::builder().all("http://user:secret@127.0.0.1:1").no("direct.example").build_lossy();
         assert_eq!(authorization_header(&rules, &Uri::from_static("http://direct.example/")), None);
         assert_eq!(authorization_header(&rules, &Uri::from_static("https://storage.example/")), None);
     }

@@ -73,6 +73,7 @@ impl TrustedCertificates {
     }
 
     pub(crate) fn client_config(&self) -> ClientConfig {
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange, which is a documented limit")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()

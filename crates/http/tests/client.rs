@@ -146,6 +146,7 @@ async fn the_total_timeout_covers_the_body() {
 async fn a_certificate_needs_trust_and_the_right_name() {
     let issued = rcgen::generate_simple_self_signed(["server.localhost".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(issued.signing_key.serialize_der());
+    #[expect(deprecated, reason = "the provider that cetcd uses")]
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()

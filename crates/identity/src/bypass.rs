@@ -45,8 +45,8 @@ mod tests {
         let one = "qcs::cetcd:::instance/etcd-abcd1234";
         assert_eq!(bypassable(&[("Delete*", "*")]), ["DeleteEtcdKey"]);
         assert_eq!(bypassable(&[("SetEtcdKey", "*"), ("DescribeEtcdCredentials", one)]), ["SetEtcdKey"]);
-        assert!(bypassable(&[("SetEtcdKey", one), ("DescribeEtcdCredentials", "*")]).is_empty());
-        assert!(bypassable(&[("*", one)]).is_empty());
-        assert!(bypassable(&[("DeleteEtcdInstance", "*")]).is_empty());
+        assert_eq!(bypassable(&[("SetEtcdKey", one), ("DescribeEtcdCredentials", "*")]), [""; 0]);
+        assert_eq!(bypassable(&[("*", one)]), [""; 0]);
+        assert_eq!(bypassable(&[("DeleteEtcdInstance", "*")]), [""; 0]);
     }
 }

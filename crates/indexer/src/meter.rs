@@ -28,7 +28,7 @@ pub(crate) struct ProgressTracker(Mutex<Option<ProgressFn>>);
 
 impl ProgressTracker {
     pub fn current_progress(&self) -> ReadProgress {
-        lock(&self.0).as_ref().map(|read| read()).unwrap_or_default()
+        lock(&self.0).as_ref().map_or_default(|read| read())
     }
 
     pub fn track_with(&self, read: impl Fn() -> ReadProgress + Send + 'static) {

@@ -283,7 +283,7 @@ impl UndoPlanner for Pasts {
     }
 
     fn progress(&self, undo: &UndoJob) -> ReadProgress {
-        self.jobs().iter().find(|job| job.is_for(undo)).map(|job| job.meter.current_progress()).unwrap_or_default()
+        self.jobs().iter().find(|job| job.is_for(undo)).map_or_default(|job| job.meter.current_progress())
     }
 
     async fn page(&self, undo: &UndoJob, after: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)> {

@@ -40,6 +40,7 @@ impl IndexingScheduler {
 }
 
 impl Task for IndexingScheduler {
+    #[expect(clippy::unused_async_trait_impl, reason = "the work must wait until the step is polled")]
     async fn step(&mut self) -> NextRun {
         let (histories, sources) = (&self.histories, &self.histories.sources);
         let indexed: BTreeSet<InstanceId> = instances_with_folder(&sources.index_dir).into_iter().collect();

@@ -14,7 +14,6 @@ use cetcd_pki::{Authority, CA_LIFETIME, LEAF_LIFETIME, LeafRequest};
 use jiff::Timestamp;
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 use tempfile::TempDir;
@@ -77,7 +76,7 @@ impl Proxy {
     async fn ask(&self, issuer: Option<&Authority>, name: &str, path: &str) -> std::io::Result<String> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(self.authority.cert_pem().as_bytes()).unwrap()).unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(cetcd_pki::tls::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots);

@@ -50,7 +50,7 @@ impl Monitor {
             store_trouble: self.store_trouble().map(|trouble| (trouble.since, trouble.reason)),
             metrics: self.metric_findings(id),
             service: service.iter().flat_map(|check| check(now)).collect(),
-            archive: self.archives.get().map(|check| check(instance, now)).unwrap_or_default(),
+            archive: self.archives.get().map_or_default(|check| check(instance, now)),
             prometheus: prometheus.as_deref(),
             policies: &view.policies_of(id),
             snapshots: &view.snapshots_of(id),

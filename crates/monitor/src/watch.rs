@@ -343,8 +343,7 @@ impl Monitor {
         if Baseline::is_due(baseline, &reading, self.now()) {
             let listed =
                 tokio::time::timeout(LEASE_LIST_TIMEOUT, Box::pin(self.clusters.lease_count(instance, member))).await;
-            let after =
-                self.clusters.metrics(instance, member).await.map(|text| Reading::parse(&text)).unwrap_or_default();
+            let after = self.clusters.metrics(instance, member).await.map_or_default(|text| Reading::parse(&text));
             let new = Baseline::new(baseline, [&reading, &after], listed.ok().and_then(Result::ok), self.now());
             baseline = Some(new);
 
@@ -429,7 +428,7 @@ impl Monitor {
         Some(Metrics {
             since: instance.since?,
             findings: instance.conditions.iter().map(|one| (one.kind, one.into())).collect(),
-            source: instance.source.as_ref().map(|source| source.conditions.clone()).unwrap_or_default(),
+            source: instance.source.as_ref().map_or_default(|source| source.conditions.clone()),
         })
     }
 

@@ -103,7 +103,7 @@ impl WeekHistory {
             let read = File::open(self.day_dir(day).join(id.as_str()))
                 .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
             if read.is_ok() {
-                samples.extend(bytes.chunks_exact(RECORD_BYTES).filter_map(decode));
+                samples.extend(bytes.as_chunks::<RECORD_BYTES>().0.iter().filter_map(decode));
             }
         }
 
@@ -135,7 +135,7 @@ fn encode((ordinal, sample): &(u32, Sample)) -> Vec<u8> {
     record
 }
 
-fn decode(record: &[u8]) -> Option<(u32, Sample)> {
+fn decode(record: &[u8; RECORD_BYTES]) -> Option<(u32, Sample)> {
     let (mut contents, checksum) = record.split_last_chunk()?;
     if crc32c::crc32c(contents) != u32::from_le_bytes(*checksum) {
         return None;

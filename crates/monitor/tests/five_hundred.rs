@@ -95,7 +95,7 @@ fn members() {
             let read = |name: &str| fs::read(Path::new(&dir).join(format!("{instance}.{name}"))).unwrap();
             let chain = vec![CertificateDer::from_pem_slice(&read("crt")).unwrap()];
             let key = PrivateKeyDer::from_pem_slice(&read("key")).unwrap();
-            let provider = Arc::new(rustls::crypto::ring::default_provider());
+            let provider = cetcd_pki::tls::provider();
             let config = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
             let config = Arc::new(config.unwrap().with_no_client_auth().with_single_cert(chain, key).unwrap());
             configs.extend((0..MEMBERS).map(|member| (IpAddr::V4(address(instance, member)), Arc::clone(&config))));

@@ -306,7 +306,7 @@ fn token_file_is_read_for_each_fetch() {
     let (providers, file) = with_token(providers, "two\ntokens");
     let error = providers.fetch_keys("ci").unwrap_err().to_string();
     assert!(error.contains("`identity.discovery.ci.token_file` cannot be used"), "{error}");
-    assert!(tokens(&sent).is_empty());
+    assert_eq!(tokens(&sent), []);
     std::fs::write(&file, "rotated").unwrap();
     providers.fetch_keys("ci").unwrap();
     assert_eq!(tokens(&sent)[0].1.as_deref(), Some("Bearer rotated"));

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use rand::Rng;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
@@ -409,7 +408,7 @@ fn read_key(what: &'static str, pem: &str) -> Result<KeyPair> {
 /// Returns 20 random bytes, the most that RFC 5280 allows. The top bits make the number positive and of constant
 /// length.
 fn serial_number() -> SerialNumber {
-    let mut bytes: [u8; 20] = rand::rng().random();
+    let mut bytes: [u8; 20] = rand::random();
     bytes[0] = bytes[0] & 0x7f | 0x40;
     SerialNumber::from_slice(&bytes)
 }

@@ -63,7 +63,7 @@ pub fn inspect(cert_pem: &str) -> Result<Info> {
             dns,
             ips,
             serial: format_serial(certificate.raw_serial()),
-            key_id: key_id(certificate).map(format_serial).unwrap_or_default(),
+            key_id: key_id(certificate).map_or_default(format_serial),
             fingerprint: hex::encode(Sha256::digest(certificate.as_raw())),
             is_authority: certificate.is_ca(),
         })

@@ -108,6 +108,8 @@ pub fn anonymous_client_config(authorities: &[u8]) -> Result<ClientConfig, TlsMa
         .map_err(|error| TlsMaterialError::for_part(MaterialPart::Authorities)(&error))
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// The cryptography of TLS. See docs/design/build-and-tests.md#one-tls-provider.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, which is a documented limit")]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cetcd_pki::tls::provider;
 use cetcd_pki::{Authority, CA_LIFETIME, Error, LEAF_LIFETIME, LeafRequest, check_dns_name, inspect};
 use jiff::{SignedDuration, Timestamp};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -29,10 +29,6 @@ fn request() -> LeafRequest {
     LeafRequest::new(now())
         .dns(["localhost", "*.abc.com", "etcd-abcd1234.ap-guangzhou.cetcd.local"])
         .ips(["127.1.0.1".parse().unwrap(), "::1".parse::<IpAddr>().unwrap()])
-}
-
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 fn roots(authority: &Authority) -> Arc<RootCertStore> {

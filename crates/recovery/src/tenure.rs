@@ -289,7 +289,7 @@ impl Tenure {
 
     fn storage_of(&self, location: &str) -> Arc<dyn ObjectStore> {
         let id = clone_prefix::parse_clone_id(location).filter(|_| location != self.location);
-        with_prefix(&self.storage, id.map(clone_prefix::for_clone).unwrap_or_default())
+        with_prefix(&self.storage, id.map_or_default(clone_prefix::for_clone))
     }
 
     /// Answers a pending question in `storage`, unless this service is itself undecided or fenced.

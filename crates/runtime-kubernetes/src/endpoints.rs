@@ -195,8 +195,7 @@ impl Endpoints for Runtime {
             }),
         };
         // The route is sent again if even one proxy differs.
-        let mut of_proxies =
-            proxies.iter().map(|view| view.as_ref().map(|view| view.backends.clone()).unwrap_or_default());
+        let mut of_proxies = proxies.iter().map(|view| view.as_ref().map_or_default(|view| view.backends.clone()));
         let public = route.public.map(|route| {
             let given = present.get(Kind::Service, &object_name(id, "public")).and_then(Object::public_address);
             let serving = given.is_some_and(|given| given.listen == route.listen);

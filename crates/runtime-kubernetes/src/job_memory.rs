@@ -163,8 +163,8 @@ mod tests {
             all.iter().map(memory).collect::<Vec<_>>()
         };
         assert_eq!(tried(json!({ "memory": "256Mi" })), ["128Mi/1Gi", "1Gi/1Gi", "128Mi/512Mi", "512Mi/512Mi"]);
-        assert!(tried(json!({ "memory": "2Gi" })).is_empty());
-        assert!(tried(json!({ "cpu": "1" })).is_empty());
+        assert_eq!(tried(json!({ "memory": "2Gi" })), [""; 0]);
+        assert_eq!(tried(json!({ "cpu": "1" })), [""; 0]);
     }
 
     #[test]

@@ -125,7 +125,7 @@ mod tests {
         ] {
             let error =
                 disk_eviction_error(&pod(&json!({ "phase": "Failed", "reason": "Evicted", "message": message })));
-            let text = error.map(|error| error.to_string()).unwrap_or_default();
+            let text = error.map_or_default(|error| error.to_string());
             assert_eq!(text.contains(message) && text.contains("`jobs.storage`"), is_about_disk, "{text}");
         }
     }

@@ -327,11 +327,10 @@ impl Object {
 
     /// Describes a pod's state for a message, with the command that shows more.
     pub fn describe_pod(&self) -> String {
-        let cause =
-            self.not_running_reason().map(|(reason, message)| format!(", {reason}: {message}")).unwrap_or_default();
+        let cause = self.not_running_reason().map_or_default(|(reason, message)| format!(", {reason}: {message}"));
         let phase = if self.is_terminating() { "Terminating" } else { self.phase() };
-        let node = self.node().map(|node| format!(" on {node}")).unwrap_or_default();
-        let resize = self.resize_problem().map(|trouble| format!("; {trouble}")).unwrap_or_default();
+        let node = self.node().map_or_default(|node| format!(" on {node}"));
+        let resize = self.resize_problem().map_or_default(|trouble| format!("; {trouble}"));
         let command = format!("kubectl -n {} describe pod {}", self.namespace(), self.name());
         format!("its pod is {phase}{node}{cause}{resize}; see `{command}`")
     }

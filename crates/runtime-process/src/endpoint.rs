@@ -378,7 +378,7 @@ impl Endpoint {
                 .filter(|&(open, limit)| open > cetcd_core::report::margin::connection_threshold(limit, true)),
             reached_file_limit: status.as_ref().and_then(|status| status.reached_file_limit),
             avoided: status.as_ref().map_or(Some(route.avoided), |status| status.avoided.clone()),
-            draining: status.as_ref().map(|status| status.draining.clone()).unwrap_or_default(),
+            draining: status.as_ref().map_or_default(|status| status.draining.clone()),
             revocations: status.as_ref().and_then(|status| status.revocations),
             backends: status.map_or(route.backends, |status| status.backends),
             trouble,

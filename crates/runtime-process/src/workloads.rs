@@ -354,7 +354,7 @@ pub(crate) mod tests {
         workloads.remove(&prometheus.workload.id()).await.unwrap();
         assert_eq!(pids(&workloads), [None, None, started[2]]);
         workloads.remove(&WorkloadId::MetricsProxy).await.unwrap();
-        assert!(files::list_names(root.path()).unwrap().is_empty());
+        assert_eq!(files::list_names(root.path()).unwrap(), [""; 0]);
         assert_eq!(workloads.observe(&prometheus.workload.id()).await.unwrap().process, Process::Absent);
     }
 
@@ -378,6 +378,6 @@ pub(crate) mod tests {
         let [.., proxy] = specs();
         let spec = WorkloadSpec { files: Files::from([("../process.json".into(), Vec::new())]), ..proxy };
         assert!(matches!(open(root.path()).await.ensure(&spec).await, Err(Error::WorkloadFile { .. })));
-        assert!(files::list_names(root.path()).unwrap().is_empty());
+        assert_eq!(files::list_names(root.path()).unwrap(), [""; 0]);
     }
 }

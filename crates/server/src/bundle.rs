@@ -15,6 +15,7 @@ use anyhow::{Context, Result, bail, ensure};
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::{Binaries, catalogue::unsupported_reason};
 use cetcd_host::files;
+use digest_io::IoWrapper;
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;
@@ -68,9 +69,9 @@ impl Archive {
 
 /// A line as `sha256sum` writes it.
 fn checksum_line(name: &str, mut bytes: impl Read) -> io::Result<String> {
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     io::copy(&mut bytes, &mut hash)?;
-    Ok(format!("{}  {name}", hex::encode(hash.finalize())))
+    Ok(format!("{}  {name}", hex::encode(hash.0.finalize())))
 }
 
 /// Writes a bundle of `versions` and `files` to `to`.

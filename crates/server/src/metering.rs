@@ -332,7 +332,7 @@ mod tests {
         let (view, _follow) = View::load_and_follow(Arc::clone(&bench.store) as _).await.unwrap();
         meter.view = view;
         meter.observe().await.unwrap();
-        assert!(bench.used("2027-01").await.is_empty());
+        assert_eq!(bench.used("2027-01").await, []);
     }
 
     #[tokio::test]

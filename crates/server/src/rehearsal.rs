@@ -128,7 +128,7 @@ impl Rehearsal {
             let instance: Instance = records::decode(entry)?.value;
             let status = records::get::<Status>(self.store.as_ref(), &records::status_key(&instance.id)).await?;
             if !instance.spec.requests.is_leaving() {
-                all.push((instance, status.map(|record| record.value).unwrap_or_default()));
+                all.push((instance, status.map_or_default(|record| record.value)));
             }
         }
         Ok(all)

@@ -281,7 +281,7 @@ async fn open_shared_dependencies(
     let shared_store =
         crate::state::shared::saved_store_settings(&dir)?.map(|store| store.etcd_options()).transpose()?.flatten();
     let gate = NetworkGate::new(settings.external.allowed_networks.clone(), Arc::clone(&store), agent)
-        .protecting_store(shared_store.map(|etcd| etcd.endpoints).unwrap_or_default());
+        .protecting_store(shared_store.map_or_default(|etcd| etcd.endpoints));
     #[cfg(feature = "kubernetes")]
     let images =
         Box::pin(crate::images::retain::record_and_select_images(&settings, &dir, store.as_ref(), &view)).await?;

@@ -6,7 +6,6 @@ use cetcd_core::{
 };
 use jiff::{SignedDuration, Timestamp};
 use procfs_core::{FromRead, Uptime};
-use rand::RngCore;
 
 /// The machine's wall clock and boot time. The boot time is derived from the uptime, which setting the clock does not
 /// change.
@@ -33,6 +32,6 @@ pub struct SystemEntropy;
 impl Entropy for SystemEntropy {
     #[allow(clippy::disallowed_methods, reason = "the one place that draws real randomness")]
     fn fill(&self, bytes: &mut [u8]) {
-        rand::rng().fill_bytes(bytes);
+        rand::fill(bytes);
     }
 }

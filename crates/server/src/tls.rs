@@ -16,7 +16,6 @@ use cetcd_pki::{Authority, CA_LIFETIME, LeafRequest, inspect};
 use jiff::Timestamp;
 use rustls::{
     ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::{ClientHello, ResolvesServerCert},
     sign::CertifiedKey,
@@ -70,7 +69,7 @@ impl ApiCertificate {
 
     /// The TLS configuration that presents this certificate.
     pub fn server_config(self: &Arc<Self>) -> Result<Arc<ServerConfig>> {
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(cetcd_pki::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(Arc::clone(self) as Arc<dyn ResolvesServerCert>);
@@ -182,7 +181,7 @@ fn parse_certified_key((cert, key): &ChainAndKeyPem) -> Result<CertifiedKey> {
         .collect::<Result<Vec<_>, _>>()
         .context("tls.cert is not a PEM certificate")?;
     let key = PrivateKeyDer::from_pem_slice(key).context("tls.key is not a PEM private key")?;
-    CertifiedKey::from_der(chain, key, &ring::default_provider()).context("tls.cert and tls.key do not match")
+    CertifiedKey::from_der(chain, key, &cetcd_pki::tls::provider()).context("tls.cert and tls.key do not match")
 }
 
 /// Returns the generated certificate under `dir`. It and its CA are created if they are missing or expire soon. The

@@ -382,7 +382,7 @@ fn refusal_code(action: &ActionInfo) -> Code {
 fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &DecisionReason) -> Error {
     let code = refusal_code(action);
     let (service, name) = (action.product.name(), action.name);
-    let on = |word: &str| resource.map(|resource| format!("{word}`{resource}`")).unwrap_or_default();
+    let on = |word: &str| resource.map_or_default(|resource| format!("{word}`{resource}`"));
     let unopened = resource.filter(|_| *because == DecisionReason::Nothing && reads_keys(action));
     let advice = unopened.and_then(Resource::instance_id).and_then(how_to_allow_reading);
     let Text { en: advice, zh: chinese_advice } = advice.unwrap_or_default();

@@ -20,6 +20,7 @@ mod context;
 mod dispatch;
 mod dry_run;
 mod error;
+#[expect(clippy::unused_async_trait_impl, reason = "all handlers have one form, and start only when they are polled")]
 mod handlers;
 mod host_routes;
 mod member_logs;

@@ -5,7 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use sha2::Sha256;
 
@@ -99,8 +99,8 @@ fn hmac_base64(algorithm: Method, secret: &str, parts: [&str; 5]) -> String {
     const ANY_LENGTH: &str = "HMAC takes a key of any length";
     let key = secret.as_bytes();
     match algorithm {
-        Method::HmacSha1 => mac(<Hmac<Sha1> as Mac>::new_from_slice(key).expect(ANY_LENGTH), parts),
-        Method::HmacSha256 => mac(<Hmac<Sha256> as Mac>::new_from_slice(key).expect(ANY_LENGTH), parts),
+        Method::HmacSha1 => mac(<Hmac<Sha1> as KeyInit>::new_from_slice(key).expect(ANY_LENGTH), parts),
+        Method::HmacSha256 => mac(<Hmac<Sha256> as KeyInit>::new_from_slice(key).expect(ANY_LENGTH), parts),
     }
 }
 

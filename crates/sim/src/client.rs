@@ -189,7 +189,7 @@ impl Client {
         let target = EtcdRestoreTarget {
             name: "restored".to_owned(),
             size: Some(wanted.size.into()),
-            etcd_version: Some(wanted.version()).filter(|_| !wanted.old),
+            etcd_version: (!wanted.old).then(|| wanted.version()),
             ..Default::default()
         };
         self.restore(source, name, Some(target)).await

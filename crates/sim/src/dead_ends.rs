@@ -328,8 +328,7 @@ impl Scenario {
     /// Sends the request behind the command, and returns the name of the step.
     fn run_suggested_step(&self, step: &NextStep) -> Result<&'static str, Error> {
         let password = Change::Auth { enabled: None, password: Some(MANUAL_PASSWORD_NUMBER) };
-        let newest =
-            self.sim.state().restorable_snapshots(&self.id).last().map(|one| one.name.clone()).unwrap_or_default();
+        let newest = self.sim.state().restorable_snapshots(&self.id).last().map_or_default(|one| one.name.clone());
         let (name, outcome) = match step {
             NextStep::Renew => ("renew", self.request_change(&Change::Renew)),
             NextStep::Resume => ("resume", self.request_change(&Change::Pause(false))),

@@ -202,11 +202,11 @@ impl ManagedObjects for ModelObjects {
     }
 
     fn observe(&self, layout: ObjectInputs<'_>) -> ObservedObjects {
-        self.0.state().host.kubernetes.as_ref().map(|model| model.observe(layout)).unwrap_or_default()
+        self.0.state().host.kubernetes.as_ref().map_or_default(|model| model.observe(layout))
     }
 
     fn draining_members(&self) -> Vec<u32> {
-        self.0.state().host.kubernetes.as_ref().map(Model::members_on_cordoned_nodes).unwrap_or_default()
+        self.0.state().host.kubernetes.as_ref().map_or_default(Model::members_on_cordoned_nodes)
     }
 
     async fn apply(&self, layout: ObjectInputs<'_>) -> Result<(), Error> {

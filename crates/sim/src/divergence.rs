@@ -64,7 +64,7 @@ impl Host {
 
     /// The IDs of the members that lack the write.
     pub fn members_lacking_write(&self) -> BTreeSet<u64> {
-        self.divergence.as_ref().map(|model| model.lacking.clone()).unwrap_or_default()
+        self.divergence.as_ref().map_or_default(|model| model.lacking.clone())
     }
 }
 

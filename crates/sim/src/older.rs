@@ -14,7 +14,7 @@ use crate::{Fault, Sim, audit::Audit, services, sim::State};
 /// Returns all entries of the store.
 fn store_entries(sim: &Sim) -> Vec<Entry> {
     let range = sim.store().range("").now_or_never().and_then(Result::ok);
-    range.map(|range| range.entries).unwrap_or_default()
+    range.map_or_default(|range| range.entries)
 }
 
 impl Sim {

@@ -274,8 +274,7 @@ impl Service {
     async fn append_to_history(self, step: i64) -> Option<()> {
         let seen = lock(&self.seen).clone();
         let entry = self.store.get(HISTORY_KEY).await.ok()?;
-        let history =
-            entry.as_ref().map(|entry| String::from_utf8_lossy(&entry.value).into_owned()).unwrap_or_default();
+        let history = entry.as_ref().map_or_default(|entry| String::from_utf8_lossy(&entry.value).into_owned());
         if !history.starts_with(&seen) {
             self.bucket.report_violation(format!("a service reads the older state `{history}` after `{seen}`"));
         }

@@ -466,7 +466,7 @@ impl Scenario {
     }
 
     fn sickness(&self) -> Sickness {
-        self.sim.state().audit.status.get(&self.id).map(|status| Sickness::clone(&status.sickness)).unwrap_or_default()
+        self.sim.state().audit.status.get(&self.id).map_or_default(|status| Sickness::clone(&status.sickness))
     }
 
     fn finding_topics(&self) -> Vec<Topic> {

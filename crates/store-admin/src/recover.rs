@@ -376,7 +376,7 @@ impl Recovery {
         if !moved.is_empty() {
             inform!(ui, "The replaced files are kept in {}.", quarantined.display());
         }
-        let home = with_prefix(&self.storage, choice.map(|choice| choice.prefix.clone()).unwrap_or_default());
+        let home = with_prefix(&self.storage, choice.map_or_default(|choice| choice.prefix.clone()));
         let storage = choice.is_none_or(|choice| choice.has_read_storage).then_some(home.as_ref());
         report(ui, &self.dir, storage, self.advises).await
     }

@@ -42,7 +42,7 @@ pub(super) async fn report(
     for entry in store.range(INSTANCES_PREFIX).await?.entries {
         let instance: Instance = records::decode(&entry)?.value;
         let status: Option<records::Record<Status>> = records::get(store, &records::status_key(&instance.id)).await?;
-        let status = status.map(|status| status.value).unwrap_or_default();
+        let status = status.map_or_default(|status| status.value);
         let recorded: Vec<u32> = status.members.iter().map(|member| member.ordinal).collect();
         let found = ordinals_in(dir, &instance.id);
         ui.write(format_args!("{}  {}\n", instance.id, instance.spec.meta.name))?;

@@ -146,7 +146,7 @@ pub(super) fn warn(ui: &dyn Output, warning: Warning) {
 /// `key` is the first master key that can be read.
 pub(super) fn refusal_message(refusal: Refusal, dir: &Path, location: &Location, key: Option<&Path>) -> String {
     const START_EMPTY_ADVICE: &str = "Nothing was changed. To start an empty store anyway, add --empty";
-    let key = key.map(|key| key.display().to_string()).unwrap_or_default();
+    let key = key.map_or_default(|key| key.display().to_string());
     let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
     match refusal {
         Refusal::Forked { present, stored, has_yielded } => forked_store_message(&present, &stored, has_yielded),

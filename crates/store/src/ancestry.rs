@@ -21,7 +21,7 @@ pub fn key(id: &InstanceId) -> String {
 
 /// Reads the record. It is empty before the first decision.
 pub async fn get(store: &dyn Store, id: &InstanceId) -> Result<Ancestry> {
-    Ok(records::get::<Ancestry>(store, &key(id)).await?.map(|record| record.value).unwrap_or_default())
+    Ok(records::get::<Ancestry>(store, &key(id)).await?.map_or_default(|record| record.value))
 }
 
 /// Adds a change of the record to `txn`, which then fails if the record has changed meanwhile.
@@ -32,7 +32,7 @@ pub async fn add_update_to_txn(
     change: impl FnOnce(&mut Ancestry),
 ) -> Result<Txn> {
     let record = records::get::<Ancestry>(store, &key(id)).await?;
-    let (mut ancestry, revision) = record.map(|record| (record.value, record.revision)).unwrap_or_default();
+    let (mut ancestry, revision) = record.map_or_default(|record| (record.value, record.revision));
     change(&mut ancestry);
     Ok(txn.replace(key(id), records::encode(&ancestry), revision))
 }

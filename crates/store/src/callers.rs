@@ -85,7 +85,7 @@ pub async fn add(store: &dyn Store, id: &InstanceId, written: &Written) -> Resul
     let added = retry(MAX_CONFLICT_ATTEMPTS, || async {
         let found = records::get::<Page>(store, &newest).await?;
         let version = found.as_ref().map_or(0, |found| found.revision);
-        let mut page = found.map(|found| found.value).unwrap_or_default();
+        let mut page = found.map_or_default(|found| found.value);
         let mut txn = Txn::new().if_instance_exists(id);
 
         let encoded = records::encode(&page);

@@ -84,8 +84,7 @@ fn from_stored_form(event: Event) -> Event {
 pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
     let range = store.range(&prefix(id)).await?;
     let key_drops: Option<Record<List>> = records::get(store, &key_drops_key(id)).await?;
-    let mut events =
-        Events { key_drops: key_drops.map(|list| list.value.kept).unwrap_or_default(), ..Events::default() };
+    let mut events = Events { key_drops: key_drops.map_or_default(|list| list.value.kept), ..Events::default() };
     for entry in &range.entries {
         if entry.key.ends_with(BACKUP_EVENTS_SUFFIX) {
             events.backups = records::decode::<List>(entry)?.value.kept;
@@ -186,7 +185,7 @@ mod tests {
         store.txn(Txn::new().put(records::instance_key(&id()), "")).await.unwrap();
         assert!(record_key_drop(&store, &id(), Timestamp::UNIX_EPOCH, event(0)).await.unwrap());
         assert_eq!(read(&store, &id()).await.unwrap().key_drops, [event(0)]);
-        assert!(store.range(&prefix(&id())).await.unwrap().entries.is_empty());
+        assert_eq!(store.range(&prefix(&id())).await.unwrap().entries, []);
     }
 
     #[tokio::test]

@@ -36,7 +36,7 @@ pub fn key(id: &InstanceId) -> String {
 /// The revisions that are held now.
 pub async fn held_revisions(store: &dyn Store, id: &InstanceId, now: Timestamp) -> Result<Vec<i64>> {
     let found = records::get::<Holds>(store, &key(id)).await?;
-    let mut holds = found.map(|found| found.value).unwrap_or_default();
+    let mut holds = found.map_or_default(|found| found.value);
     holds.expire(now);
     Ok(holds.0.into_keys().collect())
 }

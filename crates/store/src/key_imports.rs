@@ -116,7 +116,7 @@ pub fn key(id: &InstanceId) -> String {
 /// Returns an instance's imports.
 pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<KeyImports> {
     let found = records::get::<KeyImports>(store, &key(id)).await?;
-    Ok(found.map(|found| found.value).unwrap_or_default())
+    Ok(found.map_or_default(|found| found.value))
 }
 
 /// Adds a part to its import, and returns the whole import. Returns `None` unless that has the part.

@@ -376,7 +376,7 @@ impl Ownership {
 
 /// Reads the record.
 pub async fn get(store: &dyn Store) -> Result<Ownership> {
-    Ok(records::get(store, KEY).await?.map(|record| record.value).unwrap_or_default())
+    Ok(records::get(store, KEY).await?.map_or_default(|record| record.value))
 }
 
 /// Changes the record and returns the result. Writes nothing if `change` changes nothing.

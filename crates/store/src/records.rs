@@ -357,7 +357,7 @@ impl InstanceCertificates {
             jwt: self.jwt.clone(),
             server,
             peer: for_source.map_or(&pairs.peer, |pair| &pair.peer).clone(),
-            peer_client: for_source.map(|pair| pair.peer_client.clone()).unwrap_or_default(),
+            peer_client: for_source.map_or_default(|pair| pair.peer_client.clone()),
             revoked: if self.revocations.list.is_empty() { EMPTY_CRL } else { &self.revocations.list }.to_vec(),
         })
     }

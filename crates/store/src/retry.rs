@@ -36,7 +36,7 @@ where
 {
     retry(MAX_CONFLICT_ATTEMPTS, || async {
         let found = records::get::<T>(store, key).await?;
-        let (mut value, revision) = found.map(|found| (found.value, found.revision)).unwrap_or_default();
+        let (mut value, revision) = found.map_or_default(|found| (found.value, found.revision));
         if !change(&mut value) {
             return Ok(Some(value));
         }

@@ -11,9 +11,8 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
-use rand::{Rng, RngCore};
 use zeroize::Zeroizing;
 
 use crate::{Error, Result};
@@ -114,7 +113,7 @@ fn file_error(doing: &'static str, path: &Path, source: io::Error) -> Error {
 /// Creates a new key at `path`, unless another process has just done so.
 fn create_key_file(path: &Path) -> Result<()> {
     let mut key = Zeroizing::new([0; KEY_BYTES]);
-    rand::rng().fill_bytes(key.as_mut());
+    rand::fill(key.as_mut_slice());
     let draft = write_temp_key_file(path, key.as_ref())?;
     match fs::hard_link(&draft.0, path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -128,7 +127,7 @@ fn create_key_file(path: &Path) -> Result<()> {
 
 /// Writes a key to a temporary file, to be linked or renamed, so that a crash leaves no partial key at `path`.
 fn write_temp_key_file(path: &Path, key: &[u8]) -> Result<TempKeyFile> {
-    let draft = TempKeyFile(folder_of(path).join(format!(".master-key-{:016x}", rand::rng().random::<u64>())));
+    let draft = TempKeyFile(folder_of(path).join(format!(".master-key-{:016x}", rand::random::<u64>())));
     OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -172,13 +171,13 @@ pub struct Sealer(Arc<XChaCha20Poly1305>);
 impl Sealer {
     /// A sealer under `key`.
     pub fn new(key: &MasterKey) -> Self {
-        Self(Arc::new(XChaCha20Poly1305::new(Key::from_slice(key.0.as_ref()))))
+        Self(Arc::new(XChaCha20Poly1305::new((&*key.0).into())))
     }
 
     /// Encrypts `plain` for the record whose key is `context`. The nonce is random, so the result differs each time.
     pub fn seal(&self, context: &str, plain: &[u8]) -> Vec<u8> {
         let mut nonce = [0; NONCE_BYTES];
-        rand::rng().fill_bytes(&mut nonce);
+        rand::fill(&mut nonce);
         self.seal_with_nonce(nonce, context, plain)
     }
 
@@ -200,7 +199,7 @@ impl Sealer {
         let associated = associated_data(context);
         let ciphertext = self
             .0
-            .encrypt(XNonce::from_slice(&nonce), Payload { msg: plain, aad: &associated })
+            .encrypt((&nonce).into(), Payload { msg: plain, aad: &associated })
             .expect("only a plaintext of over 256 GiB fails");
         let mut sealed = Vec::with_capacity(1 + NONCE_BYTES + ciphertext.len());
         sealed.push(FORMAT_VERSION);
@@ -213,11 +212,11 @@ impl Sealer {
     pub fn open(&self, context: &str, sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>> {
         let (nonce, ciphertext) = sealed
             .strip_prefix(&[FORMAT_VERSION])
-            .and_then(|rest| rest.split_at_checked(NONCE_BYTES))
+            .and_then(|rest| rest.split_first_chunk::<NONCE_BYTES>())
             .ok_or(Error::NotAuthentic)?;
         let associated = associated_data(context);
         self.0
-            .decrypt(XNonce::from_slice(nonce), Payload { msg: ciphertext, aad: &associated })
+            .decrypt(nonce.into(), Payload { msg: ciphertext, aad: &associated })
             .map(Zeroizing::new)
             .map_err(|_| Error::NotAuthentic)
     }

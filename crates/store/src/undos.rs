@@ -59,7 +59,7 @@ impl Undos {
 
     fn add(&mut self, undo: &Undo, revisions: &[u64]) {
         let known = self.0.iter().position(|(known, _)| known == undo);
-        let mut ranges = known.map(|number| self.0.remove(number).1).unwrap_or_default();
+        let mut ranges = known.map_or_default(|number| self.0.remove(number).1);
         ranges.extend(revisions.iter().map(|revision| (*revision, *revision)));
         ranges.sort_unstable();
         ranges.dedup_by(|next, kept| {

@@ -54,7 +54,7 @@ pub async fn ops_to_add_usage(
     for of_month in days.chunk_by(|(one, _), (other, _)| month_key(*one) == month_key(*other)) {
         let key = format!("{}{id}", account_prefix(&month_key(of_month[0].0), &holder.account));
         let stored: Option<Record<UsageRecord>> = records::get(store, &key).await?;
-        let mut days = stored.map(|record| record.value.days).unwrap_or_default();
+        let mut days = stored.map_or_default(|record| record.value.days);
         for (day, used) in of_month {
             let sum = days.entry(day.day()).or_default();
             *sum = sum.plus(*used);

@@ -90,7 +90,7 @@ async fn accounts_see_their_own_instances_oldest_first() {
     let ids: Vec<_> = view.instances_of("1", "ap-guangzhou").iter().map(|i| i.id.to_string()).collect();
     assert_eq!(ids, ["etcd-cccccccc", "etcd-aaaaaaaa"]);
     assert_eq!(view.count_instances_of("2", "ap-guangzhou"), 1);
-    assert!(view.instances_of("1", "ap-beijing").is_empty());
+    assert_eq!(view.instances_of("1", "ap-beijing"), []);
     for (positions, expected) in [(0..1, &ids[..1]), (1..usize::MAX, &ids[1..]), (2..3, &ids[2..])] {
         let (page, total) = view.instances_page("1", "ap-guangzhou", positions);
         assert_eq!(page.iter().map(|i| i.id.to_string()).collect::<Vec<_>>(), expected);
@@ -110,7 +110,7 @@ async fn what_is_deleted_is_gone_from_every_table() {
     let outcome = store.txn(txn).await.unwrap();
     view.wait_for_revision(outcome.revision).await;
     assert!(view.instance(&gone.id).is_none());
-    assert!(view.policies_of(&gone.id).is_empty());
+    assert_eq!(view.policies_of(&gone.id), []);
     assert_eq!(view.count_instances_of("1", "ap-guangzhou"), 0);
 }
 

@@ -138,13 +138,13 @@ impl Builder {
             return Err(ManifestError::at_line(line, problem));
         }
         let (anchor, finished) = match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let size = ExpandedSize { values: 1, bytes: text.len() as u64 };
                 self.count_against_limits(size, line)?;
                 let content = scalar(&text, style, tag.as_deref());
                 (anchor, MeasuredNode { node: Node { line, content }, size, depth: 0 })
             }
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id: anchor, .. } => {
                 let target = self.anchors.get(&anchor).cloned();
                 let mut target =
                     target.ok_or_else(|| ManifestError::at_line(line, "an alias is inside its own anchor"))?;
@@ -153,21 +153,21 @@ impl Builder {
                 target.node.line = line;
                 (0, target)
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } | Event::MappingStart { anchor_id: anchor, .. } => {
                 let total_before = self.total;
                 self.count_against_limits(ExpandedSize { values: 1, bytes: 0 }, line)?;
                 self.check_depth(1, line)?;
                 self.open.push(OpenCollection { line, anchor, children: Vec::new(), deepest_child: 0, total_before });
                 return Ok(None);
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 let Some(OpenCollection { line, anchor, children, deepest_child, total_before: before }) =
                     self.open.pop()
                 else {
                     return Ok(None);
                 };
-                let content =
-                    if event == Event::MappingEnd { build_mapping(&children)? } else { Content::List(children.into()) };
+                let is_mapping = matches!(event, Event::MappingEnd { .. });
+                let content = if is_mapping { build_mapping(&children)? } else { Content::List(children.into()) };
                 let size =
                     ExpandedSize { values: self.total.values - before.values, bytes: self.total.bytes - before.bytes };
                 (anchor, MeasuredNode { node: Node { line, content }, size, depth: deepest_child + 1 })
@@ -209,7 +209,8 @@ impl Builder {
 }
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Content {
-    let is_string = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
+    let is_plain = matches!(style, ScalarStyle::Plain { .. });
+    let is_string = !is_plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
     if !is_string && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
         Content::Null
     } else {

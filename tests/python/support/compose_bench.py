@@ -41,7 +41,7 @@ def memory_mib(docker: Engine, container: str) -> float:
     for pid in docker.run("docker", "top", container, "-o", "pid").stdout.split()[1:]:
         try:
             total_kib += sum(map(int, re.findall(r"^Pss: +(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.MULTILINE)))
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # A health check has exited.
     return total_kib / 1024
 

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 class _Forwarding(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    server: "ForwardProxy"
+    server: ForwardProxy
 
     def forward(self) -> None:
         target = urlsplit(self.path)

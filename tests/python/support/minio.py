@@ -201,6 +201,6 @@ class Minio:
         assert self.process.poll() is None, (self.folder / "log").read_text()
         try:
             self.request("GET", "")
-        except (OSError, S3Error):
+        except OSError, S3Error:
             return False
         return True

@@ -84,7 +84,7 @@ export const snapshots = {
   'import.progress': 'Uploaded {sent} of {total}',
   'import.stopped': 'The upload was stopped. An incomplete file creates no instance. Choose Import to upload it again.',
   'import.proxy': 'A proxy must allow large PUT requests to `/import`.',
-  'import.done': 'Imported {keys} keys ({size}) at revision {revision}. The instance is starting with etcd {version}.',
+  'import.done': 'Imported revision {revision} ({size}, keys: {keys}). The instance is starting with etcd {version}.',
   'import.open': 'Open instance',
   'import.leftOut': 'Files that were not imported ({count}): {files}',
 }

@@ -174,7 +174,7 @@ async fn a_restart_repeats_nothing_and_loses_no_end() {
     *bench.truth.unsure.lock().unwrap() = false;
     assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard(), heard(&[("resolved", "Quorum")]));
-    assert!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries.is_empty());
+    assert_eq!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries, []);
 }
 
 #[tokio::test]
@@ -248,7 +248,7 @@ async fn what_a_former_webhook_received_is_forgotten() {
     assert!(bench.delivery().await.reconcile().await);
     let deliveries = Deliveries::new(bench.dependencies(), Vec::new(), Options::default());
     deliveries.prune_removed_webhooks().await.unwrap();
-    assert!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries.is_empty());
+    assert_eq!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries, []);
 }
 
 /// The `endsAt` of a firing alert, and of one that was resolved, by the clock [`At`].
@@ -292,8 +292,8 @@ async fn alertmanager_gets_resolved_alerts_for_five_minutes() {
     let _running = bench.resolve_one().await;
     // After 2, 4, 8, 16, 32, 64, 124, 184 and 244 seconds.
     assert_eq!(bench.ends_within(300).await, [RESOLVED; 9]);
-    assert!(bench.ends_within(600).await.is_empty());
-    assert!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries.is_empty());
+    assert_eq!(bench.ends_within(600).await, [""; 0]);
+    assert_eq!(bench.store.range(ALERTS_PREFIX).await.unwrap().entries, []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -346,7 +346,7 @@ async fn newer_kind_survives_a_restart_outside_the_webhooks_folder() {
     let mut delivery = bench.delivery().await;
     assert!(delivery.reconcile().await);
     let folder = format!("{}/", delivery.store_key_prefix());
-    assert!(bench.store.range(&folder).await.unwrap().entries.is_empty());
+    assert_eq!(bench.store.range(&folder).await.unwrap().entries, []);
 
     bench.fires(&[]);
     assert!(bench.delivery().await.reconcile().await);

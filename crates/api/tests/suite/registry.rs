@@ -17,7 +17,7 @@ fn object(value: &Value) -> &Map<String, Value> {
 }
 
 fn strings(value: &Value) -> Vec<&str> {
-    value.as_array().map(|list| list.iter().map(|v| v.as_str().unwrap()).collect()).unwrap_or_default()
+    value.as_array().map_or_default(|list| list.iter().map(|v| v.as_str().unwrap()).collect())
 }
 
 /// Checks a field against every property that the specification gives for it.

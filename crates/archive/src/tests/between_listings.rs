@@ -36,7 +36,7 @@ async fn reports_extend_a_listing_only_without_a_gap() {
 
 #[tokio::test]
 async fn spot_check_notices_a_deleted_segment_that_was_never_listed() {
-    let fixture = Fixture::with(&[1..=5]).await;
+    let fixture = Fixture::with_segment(1..=5).await;
     let (mut record, catalog) = aged(&fixture.timeline(&[]).await, 0);
     let mut sample = SpotCheckSample::from_catalog(&catalog, &record);
     let name = fixture.ship(6..=10, 1).await;
@@ -58,7 +58,7 @@ async fn routine_merge_leaves_the_newest_segments() {
 
 #[tokio::test]
 async fn unreadable_end_is_a_gap_and_not_the_latest_moment() {
-    let fixture = Fixture::with(&[1..=10]).await;
+    let fixture = Fixture::with_segment(1..=10).await;
     let last = fixture.ship(11..=20, 1).await;
     let mut timeline = fixture.timeline(&[2]).await;
     timeline.mark_unreadable(&[last].into());

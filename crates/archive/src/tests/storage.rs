@@ -80,7 +80,7 @@ fn watch(fixture: &mut Fixture) -> Arc<Watched> {
 
 #[tokio::test]
 async fn manifests_are_read_again_only_if_they_changed() {
-    let mut fixture = Fixture::with(&[1001..=1010]).await;
+    let mut fixture = Fixture::with_segment(1001..=1010).await;
     let (watched, timeline) = (watch(&mut fixture), fixture.timeline(&[1000]).await);
     fixture.archive.add_synthetic_history(&timeline, 1..21).await.unwrap();
     let list = async || {
@@ -96,7 +96,7 @@ async fn manifests_are_read_again_only_if_they_changed() {
 
 #[tokio::test]
 async fn many_segments_are_read_in_order_and_a_search_reads_few() {
-    let mut fixture = Fixture::with(&[1..=400]).await;
+    let mut fixture = Fixture::with_segment(1..=400).await;
     fixture.archive.split_log(&fixture.timeline(&[0]).await, 200).await.unwrap();
     let (watched, timeline) = (watch(&mut fixture), fixture.timeline(&[]).await);
     assert_eq!(timeline.segments.len(), 200);

@@ -68,7 +68,7 @@ impl StoredBackups {
     }
 
     pub(crate) async fn archive_record(&self, id: &InstanceId) -> Result<record::ArchiveRecord, BackupError> {
-        Ok(record::get(self.dependencies.store.as_ref(), id).await?.map(|found| found.value).unwrap_or_default())
+        Ok(record::get(self.dependencies.store.as_ref(), id).await?.map_or_default(|found| found.value))
     }
 
     async fn open_archive(

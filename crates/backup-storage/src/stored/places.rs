@@ -247,7 +247,7 @@ impl StoredBackups {
     pub async fn add_location(&self, location: Location, credentials: Option<Credentials>) -> Result<(), BackupError> {
         let (known, _) = self.known_locations().await?;
         let own = known.iter().find(|known| known.location == location);
-        let uploads = own.map(|known| known.uploads.clone()).unwrap_or_default();
+        let uploads = own.map_or_default(|known| known.uploads.clone());
         let related = known.into_iter().filter(|known| known.location.is_same_service(&location));
         let current =
             Some(self.configured_location()).filter(|current| current.location.may_share_credentials_with(&location));

@@ -49,18 +49,19 @@ static LARGE: LazyLock<(Vec<u8>, Vec<u8>)> = LazyLock::new(|| {
     (plain, stored)
 });
 
-/// Encrypts as the first release did, with the `aead` crate's own STREAM.
+/// Encrypts as the first release did, with RustCrypto's STREAM.
 fn sealed_by_the_first_release(name: &str, compressed: &[u8]) -> Vec<u8> {
-    use chacha20poly1305::{ChaCha20Poly1305, Key, KeyInit, aead::stream::EncryptorBE32};
+    use aead_stream::EncryptorBE32;
+    use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
     use hmac::{Hmac, Mac};
 
     let header = [&b"CETCDBK\x01"[..], &[9; 32]].concat();
-    let mut mac = <Hmac<sha2::Sha256> as Mac>::new_from_slice(key().as_bytes()).unwrap();
+    let mut mac = <Hmac<sha2::Sha256> as KeyInit>::new_from_slice(key().as_bytes()).unwrap();
     for part in [&b"cetcd backup data"[..], instance().as_str().as_bytes(), name.as_bytes(), &header] {
         mac.update(&(part.len() as u64).to_be_bytes());
         mac.update(part);
     }
-    let cipher = ChaCha20Poly1305::new(Key::from_slice(&mac.finalize().into_bytes()));
+    let cipher = ChaCha20Poly1305::new(&mac.finalize().into_bytes());
     let mut stream = EncryptorBE32::from_aead(cipher, &[0; 7].into());
     let mut chunks: Vec<Vec<u8>> = compressed.chunks(CHUNK_BYTES).map(<[u8]>::to_vec).collect();
     let mut last = chunks.pop().unwrap();

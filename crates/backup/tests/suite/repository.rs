@@ -36,7 +36,7 @@ async fn what_was_stored_comes_back_to_the_byte() {
 async fn a_listing_has_what_is_whole_the_newest_first_with_what_restore_tests_showed() {
     let folder = tempfile::tempdir().unwrap();
     let repository = in_folder(folder.path());
-    assert!(repository.list(&key(), &instance()).await.unwrap().snapshots.is_empty());
+    assert_eq!(repository.list(&key(), &instance()).await.unwrap().snapshots, []);
     for name in ["snap-b", "snap-a"] {
         repository.create(&key(), about(name), stream(database(3).snapshot()), &Progress::default()).await.unwrap();
     }
@@ -158,9 +158,9 @@ async fn a_deletion_that_broke_off_shows_nothing_and_is_cleaned_up() {
     assert_eq!(repository.list(&key(), &instance()).await.unwrap().snapshots.len(), 1);
 
     // A recent object may belong to a snapshot that is about to finish.
-    assert!(repository.remove_orphans(&instance(), Timestamp::UNIX_EPOCH, |_| true).await.unwrap().is_empty());
+    assert_eq!(repository.remove_orphans(&instance(), Timestamp::UNIX_EPOCH, |_| true).await.unwrap(), []);
     assert_eq!(files(&place.join("data")), [".part-abc", "snap-1", "snap-2"]);
-    assert!(repository.remove_orphans(&instance(), Timestamp::MAX, |_| false).await.unwrap().is_empty());
+    assert_eq!(repository.remove_orphans(&instance(), Timestamp::MAX, |_| false).await.unwrap(), []);
     let gone = repository.remove_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap();
     assert_eq!(gone, [id("snap-1")]);
     assert_eq!(files(&place), ["data/snap-2", "manifests/snap-2"]);

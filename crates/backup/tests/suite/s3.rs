@@ -79,7 +79,7 @@ async fn a_snapshot_of_several_parts_comes_back_to_the_byte() {
     bucket.repository.delete(&instance(), &id("snap-1")).await.unwrap();
     assert_eq!(bucket.listed().await, [""; 0]);
     assert!(matches!(bucket.verify("snap-1").await, Err(Error::NoSnapshot { .. })));
-    assert!(bucket.repository.remove_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap().is_empty());
+    assert_eq!(bucket.repository.remove_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap(), []);
 }
 
 #[tokio::test(flavor = "multi_thread")]

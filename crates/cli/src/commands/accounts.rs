@@ -112,7 +112,7 @@ async fn apply(ui: &Ui, dir: &Path, store: &dyn Store, sealer: &Sealer, command:
             let sources = Sources { allowed, denied };
             let before = users::list_accounts(store).await?.into_iter().find(|one| one.account == account);
             users::set_sources(store, &account, &sources).await?;
-            warn_of_removed_restrictions(ui, &before.map(|one| one.sources).unwrap_or_default(), &sources);
+            warn_of_removed_restrictions(ui, &before.map_or_default(|one| one.sources), &sources);
             audit::record(ui, dir, "account sources", &account, parameters);
         }
         Accounts::Disable { account } => {

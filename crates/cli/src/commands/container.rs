@@ -66,7 +66,7 @@ impl Commands for CommandLine {
     fn import_accepting_loss(&self, import: &Import<'_>) -> Result<()> {
         let path = import.path.to_string_lossy();
         let version = import.version.as_ref().map(|version| format!("--version={version}"));
-        let quota = import.quota.map(|bytes| SettingChange::Quota(bytes).flags()).unwrap_or_default();
+        let quota = import.quota.map_or_default(|bytes| SettingChange::Quota(bytes).flags());
 
         let mut words = vec!["import", &path, "--new", import.name, "--timeout", STEP_TIMEOUT];
         words.extend(["--size", "1", "--no-tls", "--client-auth", import.client_auth.as_str()]);

@@ -179,7 +179,7 @@ fn check_clock(dir: &Path) -> Result<CheckOutcome> {
     let asked =
         std::process::Command::new("timedatectl").args(["show", "--property=NTPSynchronized", "--value"]).output();
     let advice = "enable NTP, because request signatures and certificates need the correct time";
-    Ok(match asked.map(|answer| answer.stdout).unwrap_or_default().trim_ascii() {
+    Ok(match asked.map_or_default(|answer| answer.stdout).trim_ascii() {
         b"yes" => CheckOutcome::Well("the clock is synchronized".to_owned()),
         b"no" => CheckOutcome::Warning(format!("the clock is not synchronized; {advice}")),
         _ => {
@@ -293,7 +293,7 @@ async fn check_backups(settings: &Settings, dir: &Path) -> Result<CheckOutcome> 
             bail!(cetcd_recovery::tenure::possible_clone_message(&prefix));
         }
         let health = records::get::<StorageHealth>(state.store.as_ref(), records::STORAGE_HEALTH_KEY).await?;
-        let health = health.map(|record| record.value).unwrap_or_default();
+        let health = health.map_or_default(|record| record.value);
         if let Some(failure) = health.failures.first() {
             bail!("the service's last storage probe failed: {}", failure.reason);
         }

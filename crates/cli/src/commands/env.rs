@@ -52,8 +52,7 @@ pub fn run(global: &Global, env: &Env) -> Result<()> {
     if saved.files.is_some() && address::command_prefix() != "cetcd" {
         inform!(ui, "Only root can read the files in {}. Run `sudo -E etcdctl`.", dir.display());
     }
-    let [ca, cert, key] =
-        saved.files.map(|files| files.map(|path| Some(path.display().to_string()))).unwrap_or_default();
+    let [ca, cert, key] = saved.files.map_or_default(|files| files.map(|path| Some(path.display().to_string())));
     let mut all = ctl::CONNECTION_VARIABLES.into_iter().zip([Some(saved.endpoint), ca, cert, key]);
     if ui.format != Format::Table {
         if let Some(sentence) = client_needs::auth_explanation(saved.auth) {

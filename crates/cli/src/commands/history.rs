@@ -194,7 +194,7 @@ fn print_with_values(ui: &Ui, changes: &[EtcdKeyChange], display: &ValueDisplay)
         say!(ui, "{}", line(header))?;
     }
     for (change, row) in changes.iter().zip(&rows) {
-        let by = caller(change).map(|name| format!("  by {name}")).unwrap_or_default();
+        let by = caller(change).map_or_default(|name| format!("  by {name}"));
         say!(ui, "{}{by}", line(row))?;
         display.print(ui, change.previous.as_ref(), change.value.as_ref())?;
     }

@@ -188,7 +188,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         ui,
         "Uploading {}{}",
         import.file.display(),
-        file_size.map(|all| format!(" ({})", format_bytes(all))).unwrap_or_default()
+        file_size.map_or_default(|all| format!(" ({})", format_bytes(all)))
     );
     let mut failure = None;
     let rest = std::iter::from_fn(|| {
@@ -204,8 +204,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     let (id, imported) =
         uploaded.instance_id.as_ref().zip(uploaded.imported.as_ref()).context("the service created no instance")?;
     let (bytes, revision, version) = (format_bytes(imported.size), imported.revision, &imported.etcd_version);
-    let keys =
-        imported.keys.map(|keys| format!("{keys} {}, ", if keys == 1 { "key" } else { "keys" })).unwrap_or_default();
+    let keys = imported.keys.map_or_default(|keys| format!("{keys} {}, ", if keys == 1 { "key" } else { "keys" }));
     inform!(ui, "{id}: received {keys}{bytes} at revision {revision}. Starting etcd {version}");
     let left_out = imported.files_left_out.as_deref().unwrap_or_default();
     for name in left_out {

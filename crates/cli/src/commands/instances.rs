@@ -156,7 +156,7 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         let health = if has_notice { format!("healthy ({health})") } else { health.to_owned() };
         let health = with_attached_label(instance, &health);
         let retained = summary.and_then(|summary| summary.owner.as_ref()).filter(|owner| owner.retained);
-        let note = retained.map(assign::describe).unwrap_or_default();
+        let note = retained.map_or_default(assign::describe);
         let status = status_cell(client.ui(), instance, summary.and_then(|summary| summary.state.as_deref()));
         let row = [status, health.as_str(), addresses.reachable().unwrap_or_default(), public, note.as_str()];
         cells.insert(instance.instance_id.clone(), row.map(str::to_owned));

@@ -98,7 +98,7 @@ pub fn login(global: &Global, login: &Login) -> Result<()> {
     context::save_as_default(name, context)?;
 
     let account = &identity.account_id;
-    let region = client.chosen_region().map(|region| format!(", region {region}")).unwrap_or_default();
+    let region = client.chosen_region().map_or_default(|region| format!(", region {region}"));
     inform!(ui, "Signed in to {endpoint} (account {account}{region}). The default context is {name}.");
     if let Some(expiration) = &identity.expiration {
         let expiration = ui.format_time(expiration);

@@ -336,7 +336,7 @@ fn failed_replay_advice(client: &Client, id: &str, into: Destination) -> String 
         .filter(RestoreStep::accepts_loss)
         .map(|step| step.keeping_requested_destination(Some(&into)));
     let id = quote(id);
-    let rest = rest.map(|step| format!("{} ", step.advice(&id).en)).unwrap_or_default();
+    let rest = rest.map_or_default(|step| format!("{} ", step.advice(&id).en));
     let command = RestoreStep { data: RestoreData::Snapshot("SNAPSHOT".to_owned()), into }.command(&id);
     format!("{rest}If the archive is unusable, choose a name from `cetcd snapshot list {id}` and run `{command}`")
 }

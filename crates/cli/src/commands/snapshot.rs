@@ -297,7 +297,7 @@ const HEADINGS: [&str; 11] =
 
 fn row(ui: &Ui, backup: &Reply<EtcdBackup>) -> [String; 11] {
     let [name, state, origin, taken, revision] = cells!(backup; name, state, origin, started_at, revision);
-    let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(format_bytes).unwrap_or_default());
+    let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map_or_default(format_bytes));
     let [test, location] = cells!(backup; proof_state, location);
     let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
     let source = backup.from_archive.then(|| "from the archive".to_owned());

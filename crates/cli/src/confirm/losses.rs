@@ -115,7 +115,7 @@ pub fn describe(
     is_external: bool,
     backups: &BackupSummary,
 ) -> Option<String> {
-    let get = |name: &str| one_line(&parameters.get(name).map(text).unwrap_or_default());
+    let get = |name: &str| one_line(&parameters.get(name).map_or_default(text));
     let (name, snapshot) = (get("Name"), get("SnapshotName"));
     let loss = match action {
         "DeleteEtcdInstance" => {

@@ -76,7 +76,7 @@ pub fn explain(root: &Command, words: &[&str], mut error: clap::Error) -> clap::
         path.push(word);
     }
 
-    let context = |kind| error.get(kind).map(ContextValue::to_string).unwrap_or_default();
+    let context = |kind| error.get(kind).map_or_default(ContextValue::to_string);
     match (error.kind(), &path[1..]) {
         (ErrorKind::InvalidSubcommand, _) => {
             unknown_command_error(parent, &path, &context(ContextKind::InvalidSubcommand))

@@ -25,7 +25,7 @@ fn lay_out_page(mut command: Command) -> Command {
     let examples = examples(&command).iter().map(|(purpose, line)| format!("  # {purpose}\n  cetcd {line}"));
     let examples = examples.collect::<Vec<_>>().join("\n");
     if !examples.is_empty() {
-        let note = command.get_after_help().map(|note| format!("\n\n{note}")).unwrap_or_default();
+        let note = command.get_after_help().map_or_default(|note| format!("\n\n{note}"));
         command = command.after_help(format!("{bold}Examples:{bold:#}\n{examples}{note}"));
     }
     command.help_template(template("")).mut_subcommands(lay_out_page)

@@ -72,7 +72,7 @@ async fn manage(version: EtcdVersion) {
     admin.change_users(&through, &Change::SetRole(narrower.clone())).await.unwrap();
     assert_eq!(admin.roles(&through, ALL).await.unwrap().items[0], narrower);
     admin.change_users(&through, &user("ann", None, Some(&[]))).await.unwrap();
-    assert!(admin.users(&through, ALL).await.unwrap().items[0].roles.is_empty());
+    assert_eq!(admin.users(&through, ALL).await.unwrap().items[0].roles, [""; 0]);
     assert_eq!(is("ann", "one").await, Some(true), "what was left out stayed");
 
     for _ in 0..2 {

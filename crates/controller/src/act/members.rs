@@ -146,7 +146,7 @@ pub(super) async fn abandon_upgrade(
         None => Fact::UpgradeStays { ordinal, version: version.clone() },
     };
     let cluster_id = status.cluster_id.unwrap_or_default();
-    let why = subject.observed.member(ordinal).map(|member| why_down(&status, member, cluster_id)).unwrap_or_default();
+    let why = subject.observed.member(ordinal).map_or_default(|member| why_down(&status, member, cluster_id));
     let reason = Reason::from(Fact::DoesNotServeWith { ordinal, version: version.clone() }).and(why).and(outcome);
     tracing::warn!(instance = %instance.id, %reason, "abandoning the upgrade");
     let back_to = back_to.cloned();

@@ -349,7 +349,7 @@ impl ArchiveMaintainer {
             self.spot_checks.request_full_search();
         }
 
-        let error = cleaned.err().map(|error| error.to_string()).unwrap_or_default();
+        let error = cleaned.err().map_or_default(|error| error.to_string());
         let change = |record: &mut ArchiveRecord| {
             record.record_findings(&findings);
             record.cleanup_error.clone_from(&error);

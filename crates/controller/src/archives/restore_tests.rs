@@ -97,12 +97,12 @@ impl ArchiveTests {
     /// Whether a temporary member with the instance's data and its replayed log would exceed a limit that members share.
     async fn lacks_memory(&self, instance: &Instance, software: &dyn Software, database_bytes: u64) -> Result<bool> {
         let stored = record::get(self.world.store.as_ref(), &instance.id).await?;
-        let archive = stored.map(|found| found.value).unwrap_or_default();
+        let archive = stored.map_or_default(|found| found.value);
 
         let snapshots = self.view.snapshots_of(&instance.id);
         let newest = snapshots.iter().filter(|one| one.is_stored()).max_by_key(|one| one.sort_key());
         let contents = newest.and_then(|one| one.contents.as_ref());
-        let snapshot = contents.map(|it| TestSize { bytes: it.bytes, revisions: it.keys }).unwrap_or_default();
+        let snapshot = contents.map_or_default(|it| TestSize { bytes: it.bytes, revisions: it.keys });
 
         let size = snapshot.grown_to(database_bytes).with_replay(&archive);
         Ok(software.memory_shortage(size.bytes, size.revisions).await.is_some())
@@ -158,7 +158,7 @@ impl ArchiveTests {
         if self.view.status(&instance.id).is_none_or(|status| status.data_repairs.is_none()) {
             return Ok(());
         }
-        let record = record::get(store, &instance.id).await?.map(|found| found.value).unwrap_or_default();
+        let record = record::get(store, &instance.id).await?.map_or_default(|found| found.value);
         let Some(base) = record.unchecked_bases.first() else { return Ok(()) };
         let is_current = record.current.as_ref().is_some_and(|current| current.timeline == base.0);
         let (world, software) = (&self.world, self.software_of(instance)?);

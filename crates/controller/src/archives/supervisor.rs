@@ -184,7 +184,7 @@ impl Supervisor {
             self.watch = WatcherSlot::default();
             return self.remove_archivers(Vec::new()).await;
         }
-        let timeline = record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default();
+        let timeline = record.current.as_ref().map_or_default(|current| current.timeline.clone());
         let mut shipped = Shipped { timeline, is_watching: false, watched_member: None, ..record.shipped.clone() };
         let now = archives.parts.world.clock.now();
         let is_finished =
@@ -341,7 +341,7 @@ impl Supervisor {
             let listed = tokio::time::timeout(LISTING_TIMEOUT, archives.list(id, true)).await;
             let summary =
                 listed.ok().and_then(Result::ok).map_or_else(|| record.summary(), |(listed, _)| listed.summary());
-            summary.timelines.iter().find(|one| one.id == *timeline).map(|one| one.reached).unwrap_or_default()
+            summary.timelines.iter().find(|one| one.id == *timeline).map_or_default(|one| one.reached)
         };
         let mut verdict = plan::may_resume_timeline(stored, reported, None);
         if verdict.is_none() {

@@ -80,8 +80,7 @@ pub(super) async fn choose_newest_hosted_member(
 pub(super) async fn choose_survivor(world: &World, seen: &ObservedCluster<'_>) -> Option<Source> {
     let (instance, status) = (&seen.instance.value, seen.status);
     let attachment = instance.spec.attachment()?;
-    let members =
-        status.external_status_for(attachment).map(|external| external.members.as_slice()).unwrap_or_default();
+    let members = status.external_status_for(attachment).map_or_default(|external| external.members.as_slice());
     let urls: Vec<&String> =
         members.iter().filter_map(|member| member.url.as_ref()).chain(&attachment.endpoints).collect();
     let targets = world.clusters().targets.external(instance).await.ok()?.targets(urls);

@@ -241,7 +241,7 @@ impl BackupController {
         let status: Option<Record<Status>> = records::get(store, &records::status_key(id)).await?;
         Ok(Records {
             instance,
-            status: status.map(|record| record.value).unwrap_or_default(),
+            status: status.map_or_default(|record| record.value),
             ancestry: cetcd_store::ancestry::get(store, id).await?,
             policies: records::policies(store, id).await?,
             snapshots,

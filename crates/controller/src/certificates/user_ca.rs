@@ -31,7 +31,7 @@ pub(crate) async fn load_supplied_ca(
 
 /// The name under which issued certificates record `ca`. Empty if its certificate cannot be read.
 pub(super) fn ca_identity(all: &InstanceCertificates, ca: &KeyPair) -> String {
-    let own = || inspect(&ca.cert).map(|info| info.key_id).unwrap_or_default();
+    let own = || inspect(&ca.cert).map_or_default(|info| info.key_id);
     all.user_ca(ca).map_or_else(own, |user| user.identity.clone())
 }
 

@@ -33,7 +33,7 @@ impl ExternalReconciler {
         let (id, now) = (&instance.value.id, self.world.now());
         let task = self.reading.open_tasks().await?.into_iter().find(|task| task.value.kind.changes_instance());
         let failure = self.failure.reason().filter(|_| decision.step != Step::Converged);
-        let failure = failure.map(Reason::quoting).unwrap_or_default();
+        let failure = failure.map_or_default(Reason::quoting);
         Finding::from_problems(failure.clone()).record(ConditionKind::Reconciled, &mut next.conditions, now);
         let changing = task.as_ref().filter(|_| decision.step != Step::Converged).map(|task| task.value.kind);
         next.phase = progress::phase(&instance.value, Some(&next), changing, now);

@@ -34,7 +34,7 @@ const RETRY_DELAY_SECS: i64 = 600;
 /// Returns the host's boot ID and its uptime in seconds. If they are unavailable, returns an empty ID and the Unix
 /// time.
 pub(crate) fn uptime(clock: &dyn Clock) -> (String, i64) {
-    let (id, at) = clock.boot().map(|boot| (boot.id, boot.at)).unwrap_or_default();
+    let (id, at) = clock.boot().map_or_default(|boot| (boot.id, boot.at));
     (id, clock.now().duration_since(at).as_secs())
 }
 

@@ -72,8 +72,7 @@ pub(super) async fn observe(
     let crash = status
         .member(ordinal)
         .zip(view.as_ref())
-        .map(|(record, view)| CrashEvidence::from_member(record, view))
-        .unwrap_or_default();
+        .map_or_default(|(record, view)| CrashEvidence::from_member(record, view));
     let seen = ObservedMember {
         ordinal,
         process,

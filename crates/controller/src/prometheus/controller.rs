@@ -239,7 +239,7 @@ fn next_status(
     };
     PrometheusStatus {
         phase,
-        reason: problem.map(Reason::quoting).unwrap_or_default(),
+        reason: problem.map_or_default(Reason::quoting),
         since: if before.phase == phase { before.since } else { now },
         address: before.address,
         grafana: before.grafana,

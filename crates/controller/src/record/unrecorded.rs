@@ -146,6 +146,6 @@ mod tests {
         }
         assert_eq!(pending.waiting.len(), MAX_WAITING_EVENTS);
         pending.mark_writes_stored(Timestamp::UNIX_EPOCH);
-        assert!(pending.waiting.is_empty());
+        assert_eq!(pending.waiting, []);
     }
 }

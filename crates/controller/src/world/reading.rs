@@ -90,7 +90,7 @@ impl InstanceReader {
             return Ok(ArchiveSummary::default());
         }
         let found = cetcd_archive::record::get(self.store.as_ref(), &self.id).await?;
-        Ok(found.map(|found| found.value.summary()).unwrap_or_default())
+        Ok(found.map_or_default(|found| found.value.summary()))
     }
 
     /// Whether the certificates are still at `revision`. False if that cannot be known without reading them.

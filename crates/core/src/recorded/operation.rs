@@ -42,7 +42,7 @@ impl Operation {
 
     /// Its progress once it is given up for `reason`.
     pub fn failed_progress(&self, status: &Status, reason: Reason) -> OperationProgress {
-        let members = self.progress(status).map(|progress| progress.members.clone()).unwrap_or_default();
+        let members = self.progress(status).map_or_default(|progress| progress.members.clone());
         OperationProgress { generation: self.generation, members, failure: Some(reason) }
     }
 }

@@ -221,7 +221,7 @@ impl Ailment {
                     None | Some(Symptom::CutOff) => Fact::KeepsLeaving { ordinal, times },
                     Some(_) => Fact::KeepsMissingChecks { ordinal, times },
                 };
-                Reason::from(headline).and(symptom.map(|symptom| symptom.reason(ordinal)).unwrap_or_default())
+                Reason::from(headline).and(symptom.map_or_default(|symptom| symptom.reason(ordinal)))
             }
             Self::RefusesConnections { ordinal, error, file_limit } => {
                 let limit = file_limit.map(|limit| Fact::FileLimit { ordinal, limit });

@@ -34,7 +34,7 @@ impl Amounts {
         let spec = &instance.spec;
         let members = status.map_or(0, |status| status.members.len() as u64);
         let running = if status.is_some_and(Status::is_asleep) { 0 } else { members };
-        let each = spec.cluster.resources.map(Resources::limits_or_requests).unwrap_or_default();
+        let each = spec.cluster.resources.map_or_default(Resources::limits_or_requests);
         let stored = snapshots.into_iter().filter_map(|snapshot| Some(snapshot.contents.as_ref()?.stored_bytes));
         Self {
             members: running,

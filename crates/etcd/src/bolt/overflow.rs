@@ -142,6 +142,6 @@ mod tests {
         let mut overflow = OverflowTracker::new();
         assert!(!overflow.start_tracking(7, &page(7), u32::MAX));
         assert!(!overflow.start_tracking(7, &page(7), 12_000));
-        assert!(overflow.push_page(7, &page(7)).is_empty());
+        assert_eq!(overflow.push_page(7, &page(7)), [] as [u32; 0]);
     }
 }

@@ -35,7 +35,7 @@ impl Journal {
     pub fn open(path: &Path) -> io::Result<(Self, Vec<Entry>)> {
         let mut bytes = Vec::new();
         ignore_not_found(File::open(path).and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes)))?;
-        let entries = bytes.chunks_exact(ENTRY_BYTES).filter_map(decode).collect();
+        let entries = bytes.as_chunks::<ENTRY_BYTES>().0.iter().filter_map(decode).collect();
         Ok((Self { path: path.to_owned(), file: None, entries: 0 }, entries))
     }
 
@@ -66,7 +66,7 @@ fn encode((expiry, fingerprint): Entry) -> impl Iterator<Item = u8> {
     expiry.to_be_bytes().into_iter().chain(fingerprint)
 }
 
-fn decode(bytes: &[u8]) -> Option<Entry> {
+fn decode(bytes: &[u8; ENTRY_BYTES]) -> Option<Entry> {
     let (expiry, fingerprint) = bytes.split_first_chunk()?;
     Some((i64::from_be_bytes(*expiry), fingerprint.try_into().ok()?))
 }

@@ -6,7 +6,7 @@ use crate::common::{Rig, V1, V3};
 use cetcd_api::Class;
 use cetcd_gateway::Options;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const CHANGE: &str = "EnableEtcdInstanceDeletionProtection";
 const SECRET_READ: &str = "DescribeEtcdCredentials";

@@ -69,7 +69,7 @@ impl Model {
         }
         let (key, value, other) = (1 + random.below(4), random.below(2), (kind == 6).then(|| Operation::draw(random)));
         let compare = [number(2, 3), field(3, &[key]), field(7, &[value])].concat();
-        let failure = other.map(|other| field(3, &other.encode(2))).unwrap_or_default();
+        let failure = other.map_or_default(|other| field(3, &other.encode(2)));
         let txn = [field(1, &compare), field(2, &operation.encode(2)), failure].concat();
         (field(6, &txn), if self.keys.get(&key).is_some_and(|own| own.0 == value) { Some(operation) } else { other })
     }

@@ -132,7 +132,7 @@ pub(super) fn parse(bytes: &[u8]) -> Option<Object> {
             service_body(spec.cluster_ips, numbers, !spec.selector.is_empty())
         }
         ("v1", "Secret") => {
-            let account = metadata.annotations.get(ACCOUNT_ANNOTATION).map(Vec::as_slice).unwrap_or_default();
+            let account = metadata.annotations.get(ACCOUNT_ANNOTATION).map_or_default(Vec::as_slice);
             // The third field of a Secret is its type.
             secret_body(&String::from_utf8_lossy(&parts()?.status), &String::from_utf8_lossy(account))
         }

@@ -47,7 +47,7 @@ pub fn ownership_record_of(files: &dyn HostFiles, source: &Source) -> Option<Own
 /// The prefix that the service with this copy writes to, if its `backup.url` is `configured`.
 pub fn clone_prefix_of(files: &dyn HostFiles, source: &Source, configured: &str) -> String {
     let record = ownership_record_of(files, source).unwrap_or_default();
-    record.clone_prefix_in(configured).map(|prefix| clone_prefix::for_clone(&prefix.id)).unwrap_or_default()
+    record.clone_prefix_in(configured).map_or_default(|prefix| clone_prefix::for_clone(&prefix.id))
 }
 
 /// Finds the writers whose stores the keys can decrypt. If no clone has written, returns an empty list without
@@ -125,7 +125,7 @@ pub fn choose_prefix(
         candidates.retain(|writer| writer.may_have_instances());
     }
 
-    let prefix = candidates.first().map(|writer| writer.prefix.clone()).unwrap_or_default();
+    let prefix = candidates.first().map_or_default(|writer| writer.prefix.clone());
     if candidates.iter().all(|writer| writer.prefix == prefix) {
         return Ok(prefix);
     }

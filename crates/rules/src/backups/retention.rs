@@ -248,7 +248,7 @@ mod tests {
         let all: Vec<Snapshot> = (1..=5).map(|n| stored_snapshot("p", n * 100)).collect();
         let (four, two) = ([policy("p", 100, 4)], [policy("p", 100, 2)]);
         assert_eq!(names(&lost_by_change(&four, &two, &all, at(600))), ["p-200", "p-300"]);
-        assert!(lost_by_change(&two, &four, &all, at(600)).is_empty());
+        assert_eq!(lost_by_change(&two, &four, &all, at(600)), [] as [&Snapshot; 0]);
     }
 
     #[test]
@@ -295,11 +295,11 @@ mod tests {
         for snapshot in &mut all {
             snapshot.record_check(Finding::Cold(String::new()), at(600));
         }
-        assert!(cold_surplus(&policies, &all).is_empty());
+        assert_eq!(cold_surplus(&policies, &all), [] as [&Snapshot; 0]);
 
         all.push(stored_snapshot("p", 400));
         assert_eq!(names(&cold_surplus(&policies, &all)), ["p-100", "p-200"]);
-        assert!(surplus(&policies, &all).is_empty());
+        assert_eq!(surplus(&policies, &all), [] as [&Snapshot; 0]);
     }
 
     #[test]
@@ -325,7 +325,7 @@ mod tests {
     #[test]
     fn snapshots_of_a_policy_that_is_no_more_stay() {
         let all: Vec<Snapshot> = (1..=3).map(|n| stored_snapshot("gone", n * 100)).collect();
-        assert!(surplus(&[policy("p", 100, 1)], &all).is_empty());
+        assert_eq!(surplus(&[policy("p", 100, 1)], &all), [] as [&Snapshot; 0]);
     }
 
     #[test]
@@ -357,7 +357,7 @@ mod tests {
     fn snapshot_is_kept_until_its_requested_test_has_run() {
         let mut all = vec![stored_snapshot("p", 100), stored_snapshot("p", 200)];
         all[0].test_wanted = true;
-        assert!(surplus(&[policy("p", 100, 1)], &all).is_empty());
+        assert_eq!(surplus(&[policy("p", 100, 1)], &all), [] as [&Snapshot; 0]);
         all[0].test_wanted = false;
         assert_eq!(names(&surplus(&[policy("p", 100, 1)], &all)), ["p-100"]);
     }

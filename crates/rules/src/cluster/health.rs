@@ -130,7 +130,7 @@ pub(crate) fn is_slow(member: &ObservedMember) -> bool {
 /// The measurements that explain a failed health check. The planner reports a frozen process with its restart.
 pub(crate) fn failed_check_evidence(member: &ObservedMember) -> Reason {
     let symptom = member.symptom.filter(|symptom| !matches!(symptom, Symptom::WaitsForDisk | Symptom::Suspended));
-    symptom.map(|symptom| symptom.reason(member.ordinal)).unwrap_or_default().and(stalled_disk(member))
+    symptom.map_or_default(|symptom| symptom.reason(member.ordinal)).and(stalled_disk(member))
 }
 
 /// Names a crash-looping member and the cause. The next step waits for that member.

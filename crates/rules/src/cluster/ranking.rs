@@ -77,7 +77,7 @@ impl<'a> Ranking<'a> {
 
     /// The key that sorts the best source first. Among equals, the leader is last, because a large read slows a member down.
     pub fn source_sort_key(&self, source: ReadSource) -> impl Ord + use<> {
-        let rank = self.ordinal_of(source.id).map(|ordinal| self.rank(ordinal)).unwrap_or_default();
+        let rank = self.ordinal_of(source.id).map_or_default(|ordinal| self.rank(ordinal));
         (rank.lacks_writes, source.lags, rank.soundness, source.leads)
     }
 

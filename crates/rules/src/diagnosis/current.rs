@@ -155,7 +155,7 @@ fn findings_from_stored(input: &Input<'_>) -> Findings {
 /// The findings from the members' metrics, which also cover the source of a migration.
 fn findings_from_metrics(input: &Input<'_>) -> Findings {
     let metrics = input.metrics.as_ref();
-    let mut all = metrics.map(|metrics| metrics.findings.clone()).unwrap_or_default();
+    let mut all = metrics.map_or_default(|metrics| metrics.findings.clone());
     all.extend(disk_finding(input).map(|found| (ConditionKind::DiskFast, found)));
 
     let source = metrics.map_or(&[][..], |metrics| &metrics.source);

@@ -75,7 +75,7 @@ fn old_connections(inputs: &Inputs<'_>) -> OldConnections {
 /// on a host closes them by itself.
 fn load_balancer_networks(inputs: &Inputs<'_>) -> Vec<IpNet> {
     let public = inputs.instance.spec.hosting.kubernetes().and(inputs.observed.endpoint.public.as_ref());
-    public.map(|public| public.route.allowed.clone()).unwrap_or_default()
+    public.map_or_default(|public| public.route.allowed.clone())
 }
 
 /// Ends the batch if it is due, and returns whether it did.

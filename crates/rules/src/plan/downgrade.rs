@@ -5,7 +5,7 @@ use cetcd_core::{EtcdVersion, recorded::downgrade::DowngradeReadiness};
 use super::{Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Plan, rolling::DesiredConfig};
 
 fn readiness(member: &ObservedMember) -> DowngradeReadiness {
-    member.serving().map(|serving| serving.downgrade).unwrap_or_default()
+    member.serving().map_or_default(|serving| serving.downgrade)
 }
 
 /// The minor version of the running process. Just before a restart, the record already has the next version.

@@ -119,7 +119,7 @@ fn wait_because_source_is_gone(inputs: &Inputs<'_>) -> Plan {
 }
 
 fn name_of(inputs: &Inputs<'_>, peer: &Peer) -> String {
-    inputs.status.migration.as_ref().map(|progress| progress.source_member_name(peer.id)).unwrap_or_default()
+    inputs.status.migration.as_ref().map_or_default(|progress| progress.source_member_name(peer.id))
 }
 
 /// Adds and promotes hosted members for as long as the source keeps the majority.

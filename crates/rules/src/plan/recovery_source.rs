@@ -29,7 +29,7 @@ pub(crate) fn choose<'a>(read: Option<&'a ArchiveRead>, survivor: &Survivor) -> 
         return Source::Watched(revision);
     }
     let doubt = match &read.finding {
-        Some(finding) => finding.obstacle.as_deref().map(Reason::quoting).unwrap_or_default(),
+        Some(finding) => finding.obstacle.as_deref().map_or_default(Reason::quoting),
         None => Fact::ArchiveSilent.into(),
     };
     if !doubt.is_empty() && read.idle < ARCHIVE_STALL_TIMEOUT {

@@ -68,7 +68,7 @@ pub fn event_for_action(
         Action::PutPeerUrlBack { ordinal, url, .. } => warning(EventKind::PeerUrlPutBack).member(*ordinal).detail(url),
         Action::MoveLeader { from, to, .. } => about(EventKind::LeaderMoved, *to).detail(format!("{from} → {to}")),
         Action::RollMember { ordinal } => {
-            let runs = status.member(*ordinal).map(|record| record.run.version.to_string()).unwrap_or_default();
+            let runs = status.member(*ordinal).map_or_default(|record| record.run.version.to_string());
             if runs == wanted {
                 about(EventKind::MemberRolled, *ordinal)
             } else {
@@ -76,7 +76,7 @@ pub fn event_for_action(
             }
         }
         Action::AbandonUpgrade { ordinal, back_to } => {
-            let back = back_to.as_ref().map(ToString::to_string).unwrap_or_default();
+            let back = back_to.as_ref().map_or_default(ToString::to_string);
             warning(EventKind::MemberEnded).member(*ordinal).detail(back)
         }
         Action::EndUnresponsive { ordinal } => warning(EventKind::MemberEnded).member(*ordinal),

@@ -92,7 +92,7 @@ fn member_down_event(
     if responds && status.fails_transiently(ConditionKind::Quorum) {
         return None;
     }
-    let why = status.cluster_id.map(|cluster_id| why_down(status, member, cluster_id)).unwrap_or_default();
+    let why = status.cluster_id.map_or_default(|cluster_id| why_down(status, member, cluster_id));
     Some(event.level(if rolls || status.phase == Phase::Restoring { Level::Info } else { Level::Warning }).reason(why))
 }
 

@@ -30,7 +30,7 @@ pub fn with_any_address(wanted: &Object) -> Object {
     if let Object::Service(service) = &mut other {
         service.spec.get_or_insert_default().cluster_ip = None;
     }
-    other.annotate(FORMER_ADDRESS_ANNOTATION, &wanted.cluster_ip().map(|ip| ip.to_string()).unwrap_or_default());
+    other.annotate(FORMER_ADDRESS_ANNOTATION, &wanted.cluster_ip().map_or_default(|ip| ip.to_string()));
     other
 }
 

@@ -12,7 +12,7 @@ pub fn port_name(ordinal: u32) -> String {
 
 impl Manifests<'_> {
     pub(super) fn member_routes(&self) -> Vec<MemberRoute> {
-        self.present.route().map(|route| route.members).unwrap_or_default()
+        self.present.route().map_or_default(|route| route.members)
     }
 
     /// The ports of the instance's Service, if it selects the pods of an endpoint of this kind.

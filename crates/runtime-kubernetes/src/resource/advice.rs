@@ -191,7 +191,7 @@ fn for_task(instance: &Instance, progress: &Progress, now: Timestamp) -> Option<
     }
 
     let before = progress.task.as_ref().filter(|task| is_stuck(task, now)).and_then(|task| task.before.as_deref());
-    let fields = before.map(|before| requests::fields_changed_by_task(before, &instance.spec)).unwrap_or_default();
+    let fields = before.map_or_default(|before| requests::fields_changed_by_task(before, &instance.spec));
     let paths: Vec<String> = fields.iter().map(|field| format!("`spec.{}`", field.path())).collect();
     if !paths.is_empty() && progress.status.hibernation.is_none() {
         return Some(format!("If this change cannot finish, correct or undo the edit of {}.", paths.join(" and ")));

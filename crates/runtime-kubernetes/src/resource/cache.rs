@@ -213,7 +213,7 @@ mod tests {
         let cache = listed();
         cache.apply_watch_event(KIND, object("a", 10, 1), true);
         cache.replace_scope((KIND, Some("shop")), vec![object("a", 11, 1)]);
-        assert!(take_due(&cache).is_empty());
+        assert_eq!(take_due(&cache), [] as [bool; 0]);
         cache.apply_watch_event(KIND, object("a", 12, 2), true);
         assert_eq!(take_due(&cache), [true]);
         cache.replace_scope((KIND, Some("shop")), Vec::new());

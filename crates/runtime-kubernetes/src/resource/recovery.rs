@@ -83,7 +83,7 @@ pub fn newest_data_request(
 
     let obstacles = blocking_omissions(recovery);
     let Some(newest) = &recovery.newest else {
-        let cause = obstacles.map(|obstacles| format!(" Data may still exist: {obstacles}.")).unwrap_or_default();
+        let cause = obstacles.map_or_default(|obstacles| format!(" Data may still exist: {obstacles}."));
         return Err(Error::NothingToRestore { instance: instance_id.to_owned(), cause });
     };
     if let Some(obstacles) = obstacles.filter(|_| !accept_loss) {

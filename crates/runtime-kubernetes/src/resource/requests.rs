@@ -499,7 +499,7 @@ fn backup_settings(wanted: &Schedule, present: &BackupSettings) -> EtcdBackupSet
 }
 
 fn backup_policy_change(instance_id: String, wanted: &Schedule, policy: Option<&Policy>) -> Option<Request> {
-    let present = policy.map(|has| has.settings.clone()).unwrap_or_default();
+    let present = policy.map_or_default(|has| has.settings.clone());
     let (snapshot_policy_name, backup_settings) = (DEFAULT_POLICY.to_owned(), backup_settings(wanted, &present));
     let Some(has) = policy else {
         // The controller creates the policy at the end of a creation, so it only counts as missing once the instance is

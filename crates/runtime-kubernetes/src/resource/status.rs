@@ -296,9 +296,9 @@ mod tests {
     #[test]
     fn a_version_advisory_is_no_cause() {
         let kind = ConditionKind::VersionSupported.as_str().to_owned();
-        assert!(
-            distinct_failure_reasons(&[EtcdCondition { kind, reason: "a rare bug".to_owned(), ..Default::default() }])
-                .is_empty()
+        assert_eq!(
+            distinct_failure_reasons(&[EtcdCondition { kind, reason: "a rare bug".to_owned(), ..Default::default() }]),
+            [""; 0]
         );
     }
 

@@ -205,7 +205,7 @@ impl Worker {
         let instance: Option<EtcdInstance> = of_kind(Kind::EtcdInstance).map(decode).transpose()?;
         let backup: Option<EtcdBackup> = of_kind(Kind::EtcdBackup).map(decode).transpose()?;
         let mut seen = vec![own];
-        for key in instance.as_ref().map(referenced_backups).unwrap_or_default() {
+        for key in instance.as_ref().map_or_default(referenced_backups) {
             seen.push(match client.cache.get(&key) {
                 Some(cached) => cached,
                 None => CachedResource { object: client.read(&key).await?.map(Arc::new), key },

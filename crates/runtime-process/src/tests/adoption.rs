@@ -13,7 +13,7 @@ async fn the_next_runtime_adopts_what_the_first_started() {
     assert_eq!(fixture.pid(), pid);
     fixture.members.stop(&instance(), 0, Stop::Gracefully).await.unwrap();
     assert!(matches!(fixture.view().await.process, Process::Exited { quick_exits: 0, .. }));
-    assert!(Fixture::pids(&fixture.member_dir()).is_empty());
+    assert_eq!(Fixture::pids(&fixture.member_dir()), [] as [i32; 0]);
 }
 
 #[tokio::test]

@@ -179,7 +179,7 @@ async fn a_removed_endpoint_listens_no_more_and_the_last_one_takes_the_process_a
     assert_eq!(fixture.left().await, BTreeSet::from([other.clone()]));
     fixture.endpoints().remove(&other).await.unwrap();
     assert!(greeting(second.listen).await.is_err());
-    assert!(fixture.endpoint_pids().is_empty());
+    assert_eq!(fixture.endpoint_pids(), [] as [i32; 0]);
     assert!(!endpoint_dir(&fixture.options.root).exists());
     fixture.endpoints().remove(&other).await.unwrap();
 }

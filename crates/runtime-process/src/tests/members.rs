@@ -27,7 +27,7 @@ async fn a_process_that_does_not_end_when_asked_is_killed_after_the_grace() {
     fixture.ready().await;
     fixture.members.stop(&instance(), 0, Stop::Gracefully).await.unwrap();
     assert!(matches!(fixture.view().await.process, Process::Exited { quick_exits: 0, .. }));
-    assert!(Fixture::pids(&fixture.member_dir()).is_empty());
+    assert_eq!(Fixture::pids(&fixture.member_dir()), [] as [i32; 0]);
 }
 
 #[cfg(target_os = "linux")]

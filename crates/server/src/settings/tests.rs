@@ -141,7 +141,7 @@ fn webhooks_are_a_list_and_neither_they_nor_their_token_are_shown() {
     let bad = environment(&[("CETCD_ALERTS_WEBHOOKS", "http://chat.example/hunter1")]);
     let said = format!("{:#}", load(None, bad, Flags::default()).unwrap_err());
     assert!(said.contains("https") && !said.contains("hunter"), "{said}");
-    assert!(Settings::default().alerts.webhooks.is_empty());
+    assert_eq!(Settings::default().alerts.webhooks, []);
 }
 
 #[test]

@@ -154,7 +154,7 @@ async fn if_root_keeps_a_key(store: &dyn Store, key: &KeyRecord) -> Result<Txn, 
     }
     let user = store.get(&user_key(&key.account, &key.user)).await?;
     let user: Option<UserRecord> = user.as_ref().map(decode_record).transpose()?;
-    let secret_ids = user.map(|user| user.secret_ids).unwrap_or_default();
+    let secret_ids = user.map_or_default(|user| user.secret_ids);
 
     for other in secret_ids.iter().filter(|other| **other != key.secret_id) {
         let Some(entry) = store.get(&secret_id_key(other)).await? else { continue };

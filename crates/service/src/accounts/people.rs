@@ -193,7 +193,7 @@ mod tests {
     fn jobs_make_room_before_people() {
         let named = |number| Person { names: vec!["ann".to_owned()], ..Person::new(&format!("company/{number}")) };
         let mut all: Vec<Person> = (1..MAX_PEOPLE).map(named).collect();
-        assert!(logins_to_evict(all.clone()).is_empty());
+        assert_eq!(logins_to_evict(all.clone()), [""; 0]);
 
         all.push(Person { seen_at: Timestamp::MAX, ..Person::new("ci/branch") });
         assert_eq!(logins_to_evict(all), ["ci/branch"]);

@@ -51,11 +51,11 @@ impl Log {
         if let Some(retired) = files.get(options.files as usize).filter(|_| was_present) {
             fs::remove_file(&retired.path)?;
         }
-        let (size, mut last) = (file.metadata()?.len(), [b'\n']);
+        let (size, mut last) = (file.metadata()?.len(), *b"\n");
         if size > 0 {
             file.read_exact_at(&mut last, size - 1)?;
         }
-        let (rotate_at, is_cut) = (options.max_bytes, last != [b'\n']);
+        let (rotate_at, is_cut) = (options.max_bytes, last != *b"\n");
         Ok(Self { options, file, size, rotate_at, last_link, is_cut, is_stale: false })
     }
 

@@ -75,7 +75,7 @@ fn to_api_error(error: crate::Error) -> Error {
     };
     let english = error.to_string();
     let mut letters = english.chars();
-    let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
+    let first = letters.next().map_or_default(|first| first.to_uppercase().to_string());
     Error::new(code, Text::new(format!("{first}{}.", letters.as_str()), format!("{zh}。")))
 }
 

@@ -117,7 +117,7 @@ impl Service {
     pub(crate) async fn archive_state(&self, id: &InstanceId) -> Result<ArchiveRecord, Error> {
         let found =
             record::get(self.store.as_ref(), id).await.map_err(|error| store_error("read an archive", &error))?;
-        let mut record = found.map(|found| found.value).unwrap_or_default();
+        let mut record = found.map_or_default(|found| found.value);
         if let Some(archives) = self.storage.archives() {
             archives.add_live_state(id, &mut record);
         }
@@ -284,10 +284,10 @@ impl Handler<DescribeEtcdArchive> for Service {
             retention_days: days.into(),
             max_size_mib: limit.unwrap_or(0),
             shortened: record.is_shortened(),
-            timeline: record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default(),
-            location: record.locations.first().map(|place| place.name.clone()).unwrap_or_default(),
-            earliest: spans.first().map(|span| span.from.clone()).unwrap_or_default(),
-            latest: spans.last().map(|span| span.to.clone()).unwrap_or_default(),
+            timeline: record.current.as_ref().map_or_default(|current| current.timeline.clone()),
+            location: record.locations.first().map_or_default(|place| place.name.clone()),
+            earliest: spans.first().map_or_default(|span| span.from.clone()),
+            latest: spans.last().map_or_default(|span| span.to.clone()),
             latest_index: spans.last().map_or(0, |span| span.last_index),
             latest_revision: spans.last().map_or(0, |span| span.last_revision),
             lag_seconds: health.lag_seconds,
@@ -295,8 +295,8 @@ impl Handler<DescribeEtcdArchive> for Service {
             spool_bytes: record.shipped.spool_bytes,
             spans,
             gaps: restorable.gaps.iter().map(|gap| to_api_span(gap, true)).collect(),
-            tested_at: record.test.as_ref().map(|test| format_api_time(test.at)).unwrap_or_default(),
-            test_error: record.test.map(|test| test.message).unwrap_or_default(),
+            tested_at: record.test.as_ref().map_or_default(|test| format_api_time(test.at)),
+            test_error: record.test.map_or_default(|test| test.message),
         })
     }
 }

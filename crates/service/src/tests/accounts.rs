@@ -170,7 +170,7 @@ async fn a_user_of_an_earlier_release_goes_on_doing_everything_and_a_new_one_may
         other => panic!("{other:?}"),
     };
     assert_eq!(names(&before.secret_id), ["AdministratorAccess"]);
-    assert!(names(&after.secret_id).is_empty());
+    assert_eq!(names(&after.secret_id), [""; 0]);
     // Once the user has a profile, a later start does not make it an administrator again.
     policies::detach(&store, ROOT_ACCOUNT, "100000000011", 1).await.unwrap();
     let accounts = Accounts::open(Arc::new(store), sealer(), CancellationToken::new()).await.unwrap();

@@ -240,7 +240,7 @@ async fn a_role_is_taken_on_by_whom_it_trusts_and_may_do_what_its_policies_say()
 
     let delete = DeleteRoleRequest { role_name: Some("deployer".to_owned()), ..Default::default() };
     bench.ask::<DeleteRole>(delete).await.unwrap();
-    assert!(names(&pair).is_empty());
+    assert_eq!(names(&pair), [""; 0]);
 }
 
 #[tokio::test]

@@ -310,7 +310,7 @@ async fn a_backup_password_is_in_the_store_only_sealed() {
 async fn a_creation_without_a_password_stores_no_secret() {
     let bench = Bench::new().await;
     let id = bench.made().await;
-    assert!(bench.store.range(&records::secrets_prefix(&id)).await.unwrap().entries.is_empty());
+    assert_eq!(bench.store.range(&records::secrets_prefix(&id)).await.unwrap().entries, []);
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ async fn credentials_are_the_ca_and_the_root_client_without_the_cas_key() {
 async fn credentials_that_are_not_issued_yet_are_an_empty_list() {
     let bench = Bench::new().await;
     let id = bench.made().await;
-    assert!(credentials(&bench, id.as_str()).await.is_empty());
+    assert_eq!(credentials(&bench, id.as_str()).await, []);
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn an_instance_without_tls_has_no_credentials() {
     let bench = Bench::new().await;
     let id = bench.made_without_tls().await;
     issue(&bench, &id).await;
-    assert!(credentials(&bench, id.as_str()).await.is_empty());
+    assert_eq!(credentials(&bench, id.as_str()).await, []);
 }
 
 #[tokio::test]

@@ -155,7 +155,7 @@ async fn of_deletions_and_protections_at_once_the_instance_never_has_both() {
             call.unwrap();
         }
         let spec = bench.instance(&id).await.spec;
-        assert!(spec.requests.is_being_deleted() != spec.meta.deletion_protection);
+        assert_ne!(spec.requests.is_being_deleted(), spec.meta.deletion_protection);
         assert_eq!(tasks(&bench, &id, TaskKind::DeleteInstance).len(), usize::from(spec.requests.is_being_deleted()));
     }
 }

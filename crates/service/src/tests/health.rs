@@ -50,7 +50,7 @@ async fn what_does_not_hold_comes_with_its_reason_and_with_what_to_do() {
     let [members, quorum, ..] = &conditions[..] else { panic!("{conditions:?}") };
     assert_eq!((members.kind.as_str(), members.holds), ("MembersHealthy", false));
     assert_eq!((members.reason.as_str(), members.since.as_str()), ("member 2 has ended", "2023-11-14T22:13:27Z"));
-    assert!(!members.advice.is_empty());
+    assert_ne!(members.advice, "");
     assert_eq!((quorum.kind.as_str(), quorum.holds, quorum.advice.as_str()), ("Quorum", true, ""));
 }
 

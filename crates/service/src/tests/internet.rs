@@ -95,7 +95,7 @@ async fn what_is_no_network_is_refused_by_its_place() {
         let text = refusal(bench.enable(&id, &["10.0.0.0/8", wrong]).await, Code::InvalidParameterValue);
         assert!(text.contains("AllowedNetworks.1"), "{text}");
     }
-    assert!(bench.networks(&id).is_empty());
+    assert_eq!(bench.networks(&id), [""; 0]);
 }
 
 #[tokio::test]
@@ -178,7 +178,7 @@ async fn closing_takes_the_place_of_an_opening_that_fails_and_of_nothing_else() 
     let ended = tasks.iter().find(|task| task.id == opening.id).unwrap();
     assert_eq!(ended.state, TaskState::Failed);
     assert_eq!(bench.service.open_change_task(&id).unwrap().kind, TaskKind::DisableInternet);
-    assert!(bench.networks(&id).is_empty());
+    assert_eq!(bench.networks(&id), [""; 0]);
 }
 
 #[tokio::test]

@@ -469,7 +469,7 @@ impl Store for Racing {
         if self.refuses_writes.load(Ordering::Relaxed) {
             return Err(cetcd_store::Error::Closed);
         }
-        if self.losses.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+        if self.losses.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
             for compare in &txn.compare {
                 if let cetcd_store::Compare::ModRevision { key, .. } = compare
                     && let Some(entry) = self.inner.get(key).await?

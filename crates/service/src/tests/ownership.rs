@@ -113,8 +113,8 @@ async fn a_resource_restores_only_snapshots_of_its_namespace() {
             bench.write(txn.delete(records::instance_key(&id)).delete(records::status_key(&id))).await;
         }
         refusal(bench.ask_as::<RestoreEtcdSnapshot>(&stranger, request()).await, Code::ResourceNotFound);
-        assert!(bench.service.snapshots_in_namespace("blog", &id).is_empty());
-        assert!(!bench.service.snapshots_in_namespace("shop", &id).is_empty());
+        assert_eq!(bench.service.snapshots_in_namespace("blog", &id), []);
+        assert_ne!(bench.service.snapshots_in_namespace("shop", &id), []);
         let copy = bench.ask_as::<RestoreEtcdSnapshot>(&neighbour, request()).await.unwrap().instance_id;
         let copy = bench.instance(&InstanceId::parse(&copy).unwrap()).await;
         assert_eq!(copy.spec.meta.owner.unwrap().name, "shop/copy");

@@ -156,7 +156,7 @@ async fn a_policy_that_is_deleted_goes_with_its_password_and_only_once() {
     let request =
         || DeleteEtcdSnapshotPolicyRequest { instance_id: id.to_string(), snapshot_policy_name: "p".to_owned() };
     bench.ask::<DeleteEtcdSnapshotPolicy>(request()).await.unwrap();
-    assert!(listed(&bench, &id).await.is_empty());
+    assert_eq!(listed(&bench, &id).await, []);
     assert_eq!(password(&bench, &id, "p").await, None);
     refusal(bench.ask::<DeleteEtcdSnapshotPolicy>(request()).await, Code::ResourceNotFound);
 }

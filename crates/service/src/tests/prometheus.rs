@@ -262,7 +262,7 @@ async fn its_password_is_shown_to_its_owner_alone() {
     let refused = bench.ask_as::<DescribeEtcdPrometheusAccess>(&stranger, request()).await;
     assert_eq!(code(refused.map(drop)), Code::ResourceNotFound);
     let listed = bench.ask_as::<DescribeEtcdPrometheus>(&stranger, DescribeEtcdPrometheusRequest::default()).await;
-    assert!(listed.unwrap().prometheus.unwrap().is_empty());
+    assert_eq!(listed.unwrap().prometheus.unwrap(), []);
 }
 
 #[tokio::test]

@@ -176,7 +176,7 @@ async fn a_scan_registers_snapshots_that_are_newer_than_the_store() {
         bench.ask::<ScanEtcdBackups>(request).await.unwrap().registered
     };
     assert_eq!(scan().await, ["unfinished", "new", "s"]);
-    assert!(scan().await.is_empty());
+    assert_eq!(scan().await, [""; 0]);
     let good = bench.service.view.snapshots_of(&id).into_iter().filter(|snapshot| snapshot.is_good());
     assert_eq!(good.map(|snapshot| snapshot.name.clone()).collect::<Vec<_>>(), ["new", "s", "unfinished"]);
     assert!(!bench.service.view.task(&unfinished.task.unwrap()).unwrap().is_open());

@@ -140,7 +140,7 @@ async fn a_deletion_is_recorded_and_hides_the_snapshot_at_once() {
     bench.ask::<DeleteEtcdSnapshot>(request()).await.unwrap();
     bench.ask::<DeleteEtcdSnapshot>(request()).await.unwrap();
     assert!(recorded(&bench, &id, "s").await.deleting);
-    assert!(listed(&bench, &id).await.is_empty());
+    assert_eq!(listed(&bench, &id).await, []);
     let other = DeleteEtcdSnapshotRequest { snapshot_name: "none".to_owned(), ..request() };
     refusal(bench.ask::<DeleteEtcdSnapshot>(other).await, Code::ResourceNotFound);
 }

@@ -41,8 +41,8 @@ async fn a_task_is_found_by_its_id_alone_or_with_filters_that_hold() {
     let id = bench.task(&older).id.clone();
     assert_eq!(listed(&bench, Some(&id), vec![]).await.len(), 1);
     assert_eq!(listed(&bench, Some(&id), vec![filter("lifeState", &["done"])]).await.len(), 1);
-    assert!(listed(&bench, Some(&id), vec![filter("lifeState", &["process"])]).await.is_empty());
-    assert!(listed(&bench, Some("no-such-task"), vec![]).await.is_empty());
+    assert_eq!(listed(&bench, Some(&id), vec![filter("lifeState", &["process"])]).await, []);
+    assert_eq!(listed(&bench, Some("no-such-task"), vec![]).await, []);
     assert_eq!(listed(&bench, Some(""), vec![]).await.len(), 2);
 }
 
@@ -54,7 +54,7 @@ async fn all_filters_must_hold_each_by_any_of_its_values() {
     let done = listed(&bench, None, vec![either(), filter("lifeState", &["done", "failed"])]).await;
     assert_eq!(done.len(), 1);
     assert_eq!(done[0].resource_id, older.as_str());
-    assert!(listed(&bench, None, vec![filter("taskType", &["delete_instance"])]).await.is_empty());
+    assert_eq!(listed(&bench, None, vec![filter("taskType", &["delete_instance"])]).await, []);
 }
 
 #[tokio::test]

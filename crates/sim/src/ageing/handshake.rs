@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
-    crypto::ring,
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::WebPkiClientVerifier,
 };
@@ -45,7 +44,7 @@ impl ClientFiles {
         client_now: Timestamp,
         member_now: Timestamp,
     ) -> Outcome<()> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = cetcd_pki::tls::provider();
 
         let chain = certificates(served)?;
         let (leaf, bridges) = chain.split_first().ok_or("the member has no certificate")?;

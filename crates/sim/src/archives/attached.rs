@@ -256,7 +256,7 @@ impl Scenario<'_> {
     /// Starts a watcher at the end of the timeline in storage. Returns false if that cannot be listed.
     fn start_watcher(&mut self, timeline: String) -> bool {
         let Some(catalog) = self.world.list(&self.host.record) else { return false };
-        let segments = catalog.timeline(&timeline).map(|listed| listed.segments.as_slice()).unwrap_or_default();
+        let segments = catalog.timeline(&timeline).map_or_default(|listed| listed.segments.as_slice());
         let cursor =
             segments.iter().map(cetcd_archive::SegmentInfo::end).max_by_key(|end| end.index).unwrap_or_default();
         self.last =

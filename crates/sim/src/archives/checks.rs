@@ -19,7 +19,7 @@ pub fn offered_backups(world: &World, host: &Host, bug: Bug) -> Restorable {
     if bug == Bug::OverlooksGaps {
         for timeline in &mut archive.timelines {
             let end = archive.spans.iter().rfind(|span| span.timeline == timeline.id);
-            timeline.reached = end.map(|span| span.to).unwrap_or_default();
+            timeline.reached = end.map_or_default(|span| span.to);
         }
     }
     let snapshots: Vec<&Snapshot> = world.snapshots.iter().map(|(snapshot, _)| snapshot).collect();

@@ -300,7 +300,7 @@ impl Host {
     pub fn describe_lineage(&self, world: &World) -> String {
         let name = |branch: Option<&Branch>| {
             let Branch { number, id, loss, .. } = branch.cloned().unwrap_or_default();
-            format!("#{number} {id}{}", loss.map(|loss| format!(" (fell to {})", loss.revision)).unwrap_or_default())
+            format!("#{number} {id}{}", loss.map_or_default(|loss| format!(" (fell to {})", loss.revision)))
         };
         let mut lines = vec![format!("status {}: {:?}", name(self.status.branch().as_ref()), self.status.history.fall)];
 

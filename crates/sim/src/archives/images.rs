@@ -120,7 +120,7 @@ impl Scenario<'_> {
 
         // A report about an earlier timeline does not count.
         let report = Some(&self.host.archiver.report).filter(|report| report.timeline == current.timeline);
-        let mut reported = report.map(|report| report.stored).unwrap_or_default();
+        let mut reported = report.map_or_default(|report| report.stored);
         reported.advance(current.start.unwrap_or_default());
         if plan::may_resume_timeline(stored.unwrap_or_default(), reported, Some(revision)) == Some(false) {
             self.host.record.end_timeline();

@@ -60,8 +60,7 @@ pub fn run_with_resizing(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         }
         scenario.resize(size)?;
 
-        let left =
-            scenario.sim.state().host.kubernetes.as_ref().map(Model::members_on_cordoned_nodes).unwrap_or_default();
+        let left = scenario.sim.state().host.kubernetes.as_ref().map_or_default(Model::members_on_cordoned_nodes);
         if !left.is_empty() {
             return Err(format!("the members {left:?} stay on cordoned nodes"));
         }
@@ -136,7 +135,7 @@ impl Scenario {
 impl State {
     /// The endpoint avoids members on cordoned nodes, unless there are no others.
     pub(crate) fn expected_backends(&self, members: &[MemberRecord]) -> Vec<SocketAddr> {
-        let cordoned = self.host.kubernetes.as_ref().map(Model::members_on_cordoned_nodes).unwrap_or_default();
+        let cordoned = self.host.kubernetes.as_ref().map_or_default(Model::members_on_cordoned_nodes);
         let has_others = members.iter().any(|member| !cordoned.contains(&member.ordinal));
         let routed = members.iter().filter(|member| !has_others || !cordoned.contains(&member.ordinal));
         routed.map(|member| member.client).collect()

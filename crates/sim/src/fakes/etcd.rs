@@ -162,7 +162,7 @@ impl SimEtcd {
         through: &[Target],
         mut apply: impl FnMut(&mut State, &Target) -> Result<T> + Send,
     ) -> Result<T> {
-        let id = through.first().map(|target| target.instance.to_string()).unwrap_or_default();
+        let id = through.first().map_or_default(|target| target.instance.to_string());
         let fault = |state: &mut State| {
             // After a failed request, the controller cannot know the instance's state.
             for target in through {
@@ -251,15 +251,14 @@ impl ClusterReader for SimEtcd {
                 member_id: data.id,
                 leader: cluster.leader == Some(data.id),
                 learner: cluster.member_by_id(data.id).is_none_or(|listed| listed.learner && !listed.flag_cleared),
-                version: member.launch.as_ref().map(|launch| launch.version.without_v_prefix()).unwrap_or_default(),
+                version: member.launch.as_ref().map_or_default(|launch| launch.version.without_v_prefix()),
                 database_bytes: if member.full { FULL_DB_BYTES } else { used_bytes(cluster) },
                 database_bytes_in_use: used_bytes(cluster),
                 revision: data.index.min(cluster.acknowledged).cast_signed(),
                 downgrade: member
                     .launch
                     .as_ref()
-                    .map(|launch| cluster.version.readiness_for_version(&launch.version))
-                    .unwrap_or_default(),
+                    .map_or_default(|launch| cluster.version.readiness_for_version(&launch.version)),
             })
         };
         let fault = |state: &mut State| {

@@ -176,7 +176,7 @@ impl Members for SimMembers {
             let member = state.host.members.get(&(instance.clone(), ordinal)).filter(|member| member.has_data());
             let data = member.and_then(|member| member.data).ok_or_else(absent)?;
             let cluster = state.host.clusters.get(instance).filter(|known| known.id == data.cluster);
-            let peers = cluster.map(|cluster| cluster.peers.iter().map(to_peer).collect()).unwrap_or_default();
+            let peers = cluster.map_or_default(|cluster| cluster.peers.iter().map(to_peer).collect());
             let (cluster_id, member_id, index) = (data.cluster, data.id, data.index);
             let log_end = Some(cetcd_core::base::log_end::LogEnd { term: 0, index });
             Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers, log_end })

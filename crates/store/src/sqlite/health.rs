@@ -47,7 +47,7 @@ impl WriteHealth {
 
     /// The current trouble's reason, or an empty string.
     pub(super) fn reason(&self) -> String {
-        self.trouble.borrow().as_ref().map(|trouble| trouble.reason.clone()).unwrap_or_default()
+        self.trouble.borrow().as_ref().map_or_default(|trouble| trouble.reason.clone())
     }
 
     /// Records that a write succeeded.
@@ -108,7 +108,7 @@ fn describe_lock_holder(database: &Path) -> String {
         fs::metadata(path).ok().map(|found| found.ino())
     });
     let files: Vec<u64> = files.collect();
-    let locks = Locks::from_file("/proc/locks").map(|all| all.0).unwrap_or_default();
+    let locks = Locks::from_file("/proc/locks").map_or_default(|all| all.0);
     find_lock_holder_pid(&locks, &files, std::process::id()).map_or_else(
         || "another process".to_owned(),
         |pid| {

@@ -5,8 +5,6 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rand::Rng;
-
 use crate::sqlite::SqliteStore;
 use crate::{Range, Store, Txn};
 
@@ -53,7 +51,7 @@ async fn write_until_killed(path: &Path) -> u64 {
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     let acknowledged = |line: String| line.strip_prefix("acknowledged ")?.parse::<u64>().ok();
     let first = lines.by_ref().find_map(acknowledged).unwrap();
-    tokio::time::sleep(Duration::from_micros(rand::rng().random_range(0..40_000))).await;
+    tokio::time::sleep(Duration::from_micros(rand::random_range(0..40_000))).await;
     child.kill().unwrap();
     child.wait().unwrap();
     lines.filter_map(acknowledged).last().unwrap_or(first)

@@ -27,7 +27,7 @@ pub fn is_deny(statement: &Value) -> bool {
 
 /// Warns if a policy denies an action on keys, but allows getting etcd credentials that bypass the API.
 pub fn warn_of_bypass(ui: &Ui, document: &str) {
-    let actions = Policy::parse(document).map(|policy| policy.bypassable_denies()).unwrap_or_default();
+    let actions = Policy::parse(document).map_or_default(|policy| policy.bypassable_denies());
     if !actions.is_empty() {
         inform!(
             ui,

@@ -97,7 +97,7 @@ fn revocation_lines(ui: &Ui, listed: &[RemainingAccess]) -> Vec<String> {
         let rotation = combined_rotation(entries);
         lines.extend(entries.iter().map(|entry| format!("  {}", one_line(&describe(ui, entry)))));
         lines.push(format!("  {}", one_line(&describe_rotation_impact(&rotation))));
-        let commands = entries.first().map(|entry| rotation_commands(entry, &rotation)).unwrap_or_default();
+        let commands = entries.first().map_or_default(|entry| rotation_commands(entry, &rotation));
         lines.extend(commands.iter().map(|command| format!("    {command}")));
     }
     lines
@@ -106,8 +106,7 @@ fn revocation_lines(ui: &Ui, listed: &[RemainingAccess]) -> Vec<String> {
 fn describe(ui: &Ui, entry: &RemainingAccess) -> String {
     let RemainingAccess { instance_id, name, grantee, granted_by, ends_at, .. } = entry;
     let by = granted_by.as_deref().unwrap_or("an unrecorded user");
-    let until =
-        ends_at.as_ref().map(|time| format!(" It works until {}.", ui.format_precise_time(time))).unwrap_or_default();
+    let until = ends_at.as_ref().map_or_default(|time| format!(" It works until {}.", ui.format_precise_time(time)));
     match entry.kind.as_str() {
         CA => format!("The CA of {instance_id}, supplied by {by}. Its key can issue more certificates.{until}"),
         ROOT_CERTIFICATE => format!("The root certificate of {instance_id}, downloaded by {by}.{until}"),

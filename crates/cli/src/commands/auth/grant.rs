@@ -167,7 +167,7 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     if before.as_ref() != Some(&role.permissions) {
         require_unshared_role(id, name, users)?;
     }
-    let mut roles = users.iter().find(|user| user.name == *name).map(|user| user.roles.clone()).unwrap_or_default();
+    let mut roles = users.iter().find(|user| user.name == *name).map_or_default(|user| user.roles.clone());
     roles.retain(|role| role != name);
     let other_roles = roles.clone();
     roles.push(name.clone());
@@ -316,7 +316,7 @@ fn require_enforcement(
              --enable-auth to turn it on, or --enable-auth-later if you will run `cetcd auth enable {}` once every \
              client has its user{}",
             quote(id),
-            bypass.map(|bypass| format!(". Also, {}", describe_bypass(name, bypass))).unwrap_or_default()
+            bypass.map_or_default(|bypass| format!(". Also, {}", describe_bypass(name, bypass)))
         );
     }
     if let Some(bypass) = bypass {

@@ -119,7 +119,7 @@ impl Findings {
             format!("the lifecycle rule {rule:?} of {name} deletes current objects of WAL archives; exclude `archive/` from it")
         }));
         for ColdRule { id, class, days } in cold {
-            let when = days.map(|days| format!(" after {days} days")).unwrap_or_default();
+            let when = days.map_or_default(|days| format!(" after {days} days"));
             warnings.push(format!(
                 "the lifecycle rule {id:?} of {name} transitions backups to {class}{when}, and cetcd cannot read them \
                  there. Exclude the backups from the rule, or use a class with instant access, such as STANDARD_IA"

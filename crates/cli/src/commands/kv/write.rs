@@ -109,8 +109,8 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
         Writer::Direct(mut session) => session.put(key, value, ttl).map_err(explain)?,
     };
 
-    let revision = changed.revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
-    let expiry = changed.ttl_seconds.map(|seconds| format!(" It expires in {seconds} s.")).unwrap_or_default();
+    let revision = changed.revision.map_or_default(|revision| format!(" at revision {revision}"));
+    let expiry = changed.ttl_seconds.map_or_default(|seconds| format!(" It expires in {seconds} s."));
     inform!(ui, "Wrote {}{revision}.{expiry}", escape_key(key));
 
     // For an attached cluster, the output is the API's whole response. The client has already recorded it.

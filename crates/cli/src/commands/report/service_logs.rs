@@ -32,7 +32,7 @@ pub fn read(log: &Path, since: Timestamp) -> io::Result<Vec<u8>> {
                 text.extend_from_slice(b"[The rest is left out. Use a later --since to get it.]\n");
                 return Ok(text);
             }
-            text.extend(line.into_iter().chain([b'\n']));
+            text.extend(line.into_iter().chain(*b"\n"));
         }
     }
     Ok(text)

@@ -205,7 +205,7 @@ impl Target {
                 let latest =
                     recovery::fetch_report(&self.client, &self.id, true).ok().and_then(|found| found.latest.clone());
                 tried.extend(latest.iter().map(|point| point.snapshot_name.clone()).filter(|name| !name.is_empty()));
-                (Outcome::WouldRestore, latest.as_ref().map(recovery::describe_point).unwrap_or_default())
+                (Outcome::WouldRestore, latest.as_ref().map_or_default(recovery::describe_point))
             }
             Err(mut error) => {
                 refusal::rewrite_parameters(&mut error, invoked);

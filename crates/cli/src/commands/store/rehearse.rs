@@ -54,7 +54,7 @@ fn report(global: &Global, lines: &[Line]) -> Result<()> {
         let mut cells = ["Name", "InstanceId", "Result", "Keys", "Revision"]
             .map(|field| crate::output::text(&value[field]))
             .to_vec();
-        let age = line.age_seconds.map(duration::format_rounded).unwrap_or_default();
+        let age = line.age_seconds.map_or_default(duration::format_rounded);
         cells.extend([age, format!("{:.1} s", line.duration_seconds), line.source.clone().unwrap_or_default()]);
         cells
     };

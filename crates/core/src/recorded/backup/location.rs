@@ -313,7 +313,7 @@ mod tests {
 
         assert!(samples.iter().all(|one| one.len() == 4 && one.contains(&&all[0]) && one.contains(&&all[9])));
         assert!(all.iter().all(|snapshot| samples.concat().contains(&snapshot)));
-        assert!(snapshots_to_probe(&[], at(0)).is_empty());
+        assert_eq!(snapshots_to_probe(&[], at(0)), [] as [&Snapshot; 0]);
     }
 
     #[test]

@@ -434,7 +434,7 @@ mod tests {
             history.compare(&Reading { revision, ..Reading::default() }, was_watched, &instance, &[&first, &last]);
             assert_eq!(history.kept_after_migration().unconfirmed.concat(), kept);
         }
-        assert!(history.before_observation(&history, &instance, &[&first], at(300)).unconfirmed.is_empty());
+        assert_eq!(history.before_observation(&history, &instance, &[&first], at(300)).unconfirmed, [""; 0]);
     }
 
     #[test]

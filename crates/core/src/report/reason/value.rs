@@ -21,7 +21,7 @@ pub(super) trait Value {
 
 /// Takes a field out of a stored fact. A missing field counts as null.
 pub(super) fn take<T: DeserializeOwned>(fields: &mut serde_json::Value, name: &str) -> Option<T> {
-    T::deserialize(fields.get_mut(name).map(serde_json::Value::take).unwrap_or_default()).ok()
+    T::deserialize(fields.get_mut(name).map_or_default(serde_json::Value::take)).ok()
 }
 
 /// Implements `Value` for types that are formatted the same in both languages.

@@ -74,7 +74,7 @@ fn observed(scene: &Scene, source: Source) -> Vec<Write> {
 /// The IDs on two pages of the list and behind their lines, each with whether it is a burst.
 fn reachable(writes: &[Write], mut listed: Vec<Row<'_>>, limit: usize) -> BTreeMap<String, bool> {
     let rest = listed.split_off(limit.min(listed.len()));
-    let second_page = rest.first().map(|next| folded_rows(writes, next.position + 1)).unwrap_or_default();
+    let second_page = rest.first().map_or_default(|next| folded_rows(writes, next.position + 1));
 
     let mut ids = BTreeMap::new();
     for line in listed.iter().chain(&second_page) {
@@ -200,9 +200,9 @@ fn burst_violations(scene: &Scene, source: Source, listed: &[Row<'_>]) -> BTreeS
     // Without times, nothing shows how fast the writes followed each other.
     let property = match scene.accident {
         _ if source == Source::Cluster => None,
-        Accident::FolderScript => Some("a script stays reachable").filter(|_| !is_one_line || !is_exact),
+        Accident::FolderScript => (!is_one_line || !is_exact).then_some("a script stays reachable"),
         Accident::RecursiveDeletion | Accident::SmallEngine | Accident::DisabledEngine | Accident::TwoTransactions => {
-            Some("one command is one line").filter(|_| !is_one_line)
+            (!is_one_line).then_some("one command is one line")
         }
         _ => None,
     };

@@ -27,7 +27,7 @@ struct Taint {
 
 /// Returns the automatic taints of a spec, and the others.
 fn partition_taints(spec: &RawFields) -> Option<[Vec<Vec<u8>>; 2]> {
-    let encoded = spec.get(&TAINTS).map(Vec::as_slice).unwrap_or_default();
+    let encoded = spec.get(&TAINTS).map_or_default(Vec::as_slice);
     let is_automatic = |taint: &Vec<u8>| Taint::decode(taint.as_slice()).is_ok_and(|one| is_automatic_taint(&one.key));
     let (automatic, others) = Taints::decode(encoded).ok()?.all.into_iter().partition(is_automatic);
     Some([automatic, others])

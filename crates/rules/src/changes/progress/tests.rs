@@ -193,7 +193,7 @@ fn each_state_of_a_member_has_its_word() {
 fn nothing_is_said_of_members_before_there_is_a_cluster() {
     let (instance, mut status, seen) = well();
     status.cluster_id = None;
-    assert!(conditions(&instance, &status, &seen, 0).is_empty());
+    assert_eq!(conditions(&instance, &status, &seen, 0), []);
 }
 
 #[test]

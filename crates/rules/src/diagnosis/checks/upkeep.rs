@@ -24,7 +24,7 @@ pub fn check_not_paused(evidence: &Evidence<'_>) -> Finding {
     let is_long = pause.is_some_and(|pause| has_elapsed(pause.since, LONG_PAUSE, evidence.inputs.now));
 
     let grade = if is_long { Severity::Warning } else { Severity::Info };
-    Finding::from_problems_or_clear(pause.map(why_paused).unwrap_or_default()).with_severity(grade)
+    Finding::from_problems_or_clear(pause.map_or_default(why_paused)).with_severity(grade)
 }
 
 /// Checks that no restarts are pending after a cetcd upgrade. The condition is listed only while it fails, because an

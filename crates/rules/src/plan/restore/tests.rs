@@ -495,7 +495,7 @@ fn member_that_missed_the_restore_is_quarantined() {
     assert_eq!(status.restored.as_ref().unwrap().left_behind, [2]);
     state.members[2] = Member::default();
     update_records(&mut status, &state.observed());
-    assert!(status.restored.unwrap().left_behind.is_empty());
+    assert_eq!(status.restored.unwrap().left_behind, [] as [u32; 0]);
 }
 
 #[test]

@@ -172,7 +172,7 @@ fn moved_member_stays_and_counts_for_its_own_subnet_when_growing() {
     kept(&mut world);
     let (mut instance, mut status, _) = world;
     status.members.retain(|record| record.ordinal == 1);
-    assert!(assign_slots(&instance, &status).missing.is_empty());
+    assert_eq!(assign_slots(&instance, &status).missing, [""; 0]);
 
     instance.spec.cluster.size = 3;
     assert_eq!(assign_slots(&instance, &status).missing, ["a", "c"]);

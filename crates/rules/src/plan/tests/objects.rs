@@ -35,7 +35,7 @@ fn with_deleted_claims(size: u8, ordinals: &[u32]) -> World {
 fn reason_of((instance, status, observed): &World, kind: ConditionKind) -> String {
     let given = PlannerFixture::default();
     let found = finding(&given.inputs(instance, status, observed, at(NOW)), kind);
-    found.failure().map(Reason::english).unwrap_or_default()
+    found.failure().map_or_default(Reason::english)
 }
 
 #[test]

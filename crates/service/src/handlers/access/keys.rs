@@ -104,7 +104,7 @@ impl Handler<GetSecurityLastUsed> for Service {
             let at = last_used(self.account_store(), &secret_id).await.map_err(to_api_error)?;
             rows.push(SecretIdLastUsed {
                 secret_id,
-                last_used_date: at.map(|at| at.strftime("%Y-%m-%d").to_string()).unwrap_or_default(),
+                last_used_date: at.map_or_default(|at| at.strftime("%Y-%m-%d").to_string()),
                 last_secret_used_date: at.and_then(|at| u64::try_from(at.as_second()).ok()).unwrap_or_default(),
             });
         }

@@ -42,7 +42,7 @@ fn policy_type_code(policy: &PolicyInfo) -> u64 {
 
 /// When the policy was created and last changed. A preset has no real times.
 fn created_and_updated_times(policy: &PolicyInfo) -> [String; 2] {
-    policy.written.map(|(made, changed)| [format_cam_time(made), format_cam_time(changed)]).unwrap_or_default()
+    policy.written.map_or_default(|(made, changed)| [format_cam_time(made), format_cam_time(changed)])
 }
 
 impl Handler<CreatePolicy> for Service {

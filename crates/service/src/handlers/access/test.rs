@@ -190,7 +190,7 @@ impl Service {
                 Some(kept) => kept.region.clone(),
                 None => snapshots.iter().find(|snapshot| snapshot.account == account)?.region.clone(),
             };
-            let name = self.view.last_outline(&id).map(|outline| outline.name).unwrap_or_default();
+            let name = self.view.last_outline(&id).map_or_default(|outline| outline.name);
             Some(KnownInstance { id: id.into(), name, region })
         });
         let deleted: Vec<_> = deleted.collect();

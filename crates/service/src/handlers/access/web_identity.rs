@@ -209,6 +209,6 @@ fn token_verification_error(error: cetcd_oidc::Error) -> Error {
     };
     let text = error.to_string();
     let mut letters = text.chars();
-    let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
+    let first = letters.next().map_or_default(|first| first.to_uppercase().to_string());
     Error::new(code, Text::new(format!("{first}{}.", letters.as_str()), format!("{zh}。")))
 }

@@ -55,7 +55,7 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
                     .max()
                     .map(lookup::format_api_time),
                 quarantined_in: data.as_ref().map(|data| data.place.clone()),
-                quarantine_msg: data.map(|data| context.language.select(data.reason.text())).unwrap_or_default(),
+                quarantine_msg: data.map_or_default(|data| context.language.select(data.reason.text())),
                 restore: self.restore_step(&id, &found).map(to_api_restore_step),
                 last_backup_at: found.newest.map(|newest| lookup::format_api_time(newest.time())),
                 instance_id: id.into(),

@@ -74,11 +74,11 @@ impl Handler<DescribeEtcdBackups> for Service {
             })
         });
         let status = instance.as_ref().and_then(|instance| self.view.status(&instance.id));
-        let restore_notes = status.map(|status| recent_restore_notes(&status, context)).unwrap_or_default();
+        let restore_notes = status.map_or_default(|status| recent_restore_notes(&status, context));
         let deleted_with_instance = instance.as_ref().map(|instance| instance.spec.meta.delete_backups);
         let health = self.view.backup_storage_health();
         let failure = instance.and_then(|instance| health.failure_for(&instance, &self.view.policies_of(&instance.id)));
-        let storage_msg = failure.map(|failure| failure.reason.clone()).unwrap_or_default();
+        let storage_msg = failure.map_or_default(|failure| failure.reason.clone());
         Ok(DescribeEtcdBackupsResponse {
             backups,
             total_count,
@@ -165,7 +165,7 @@ fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kep
         .to_owned(),
         proved_at: restore_test.map(|restore_test| format_api_time(restore_test.at)),
         proof_millis: restore_test.map(|restore_test| restore_test.millis),
-        proof_msg: restore_test.map(|restore_test| restore_test.message.clone()).unwrap_or_default(),
+        proof_msg: restore_test.map_or_default(|restore_test| restore_test.message.clone()),
         location: snapshot.location.clone(),
         storage_msg: storage_msg.cloned().unwrap_or_default(),
         proof_blocked_msg: untested_reason(snapshot),

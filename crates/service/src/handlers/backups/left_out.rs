@@ -136,7 +136,7 @@ fn not_carried_over_warning(subject: Text, command: &str) -> Text {
 fn backup_warnings(original: &Extras, copy: &Spec, id: &str) -> Vec<Text> {
     let days = original.archive_days.filter(|days| copy.meta.archive_days != Some(*days));
     let archive = days.map(|days| {
-        let limit = original.archive_max_mib.map(|mib| format!(" --max-size {mib}MiB")).unwrap_or_default();
+        let limit = original.archive_max_mib.map_or_default(|mib| format!(" --max-size {mib}MiB"));
         let command = format!("archive enable {id} --retention-days {days}{limit}");
         not_carried_over_warning(text!("the {days}-day WAL archive", "保留 {days} 天的 WAL 归档"), &command)
     });

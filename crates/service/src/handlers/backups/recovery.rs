@@ -64,7 +64,7 @@ impl Service {
             id,
             &self.view.snapshots_of(id),
             &[],
-            &archive.map(|record| record.summary()).unwrap_or_default(),
+            &archive.map_or_default(|record| record.summary()),
         )
     }
 
@@ -250,7 +250,7 @@ impl Handler<DescribeEtcdRecovery> for Service {
             ranges: found.ranges.iter().map(|range| to_api_span(range, false)).collect(),
             gaps: found.gaps.iter().map(|gap| to_api_span(gap, true)).collect(),
             archiving: record.health(instance.as_deref(), &status, context.now).state == ArchiveState::Archiving,
-            checked_at: record.scan.at.map(format_api_time).unwrap_or_default(),
+            checked_at: record.scan.at.map_or_default(format_api_time),
         })
     }
 }

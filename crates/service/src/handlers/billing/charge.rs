@@ -42,7 +42,7 @@ impl Handler<RenewEtcdInstance> for Service {
         })
         .await?;
         let renewed = prepaid_lease(context, &*self.visible_instance(context, &request.instance_id)?);
-        Ok(RenewEtcdInstanceResponse { expires_at: renewed.map(|lease| lease.ends.to_string()).unwrap_or_default() })
+        Ok(RenewEtcdInstanceResponse { expires_at: renewed.map_or_default(|lease| lease.ends.to_string()) })
     }
 }
 

@@ -148,7 +148,7 @@ impl Service {
 
     /// The user's CAs that members trust or are about to trust.
     pub(crate) async fn user_cas(&self, instance: &Instance) -> Result<Vec<UserCa>, Error> {
-        let mut all = self.instance_certificates(&instance.id).await?.map(|all| all.value.user_cas).unwrap_or_default();
+        let mut all = self.instance_certificates(&instance.id).await?.map_or_default(|all| all.value.user_cas);
         let next = self.supplied_ca(instance).await?.filter(|next| !all.contains(next));
         all.extend(next);
         Ok(all)

@@ -265,7 +265,7 @@ impl ChangeSource<'_> {
             )),
             IndexingState::Failed(reason) => Err(history_unreadable_error(reason)),
             IndexingState::Done | IndexingState::Behind => {
-                change.effect.values = page.pop().map(|read| read.effect.values).unwrap_or_default();
+                change.effect.values = page.pop().map_or_default(|read| read.effect.values);
                 Ok(())
             }
         }

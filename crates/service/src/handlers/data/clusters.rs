@@ -69,7 +69,7 @@ fn ranked_urls<'a>(status: &'a Status, attachment: &Attachment) -> Vec<&'a Strin
     let mut urls: Vec<&String> = known.serving.iter().collect();
     urls.sort_by_key(|url| {
         let member = known.members.iter().find(|member| member.url.as_ref() == Some(*url));
-        member.map(|member| ranking.rank(member.ordinal)).unwrap_or_default()
+        member.map_or_default(|member| ranking.rank(member.ordinal))
     });
     urls
 }

@@ -21,7 +21,7 @@ fn status_name(member: &ExternalMember) -> String {
 pub(crate) fn to_api_member(id: &InstanceId, member: &ExternalMember) -> EtcdMember {
     EtcdMember {
         name: id.member_name(member.ordinal),
-        version: member.version.as_ref().map(ToString::to_string).unwrap_or_default(),
+        version: member.version.as_ref().map_or_default(ToString::to_string),
         zone: String::new(),
         status: status_name(member),
     }

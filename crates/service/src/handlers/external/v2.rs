@@ -20,9 +20,9 @@ impl Service {
         if matches!(recorded, Some(V2Data::Hidden | V2Data::Expiring)) {
             return true;
         }
-        let urls = instance.spec.attachment().map(|attachment| attachment.endpoints.as_slice()).unwrap_or_default();
+        let urls = instance.spec.attachment().map_or_default(|attachment| attachment.endpoints.as_slice());
         let cluster = self.clusters.targets.external(instance).await;
-        let targets = cluster.map(|cluster| cluster.targets(urls)).unwrap_or_default();
+        let targets = cluster.map_or_default(|cluster| cluster.targets(urls));
         let responses = join_all(targets.iter().map(|target| self.clusters.reader.find_v2_data(target))).await;
         let is_present = responses.into_iter().flatten().map(|data| data != V2Data::Absent).max();
         is_present.unwrap_or(recorded == Some(V2Data::Present))

@@ -35,7 +35,7 @@ impl Handler<AssignEtcdInstance> for Service {
             if let Some(namespace) = namespace {
                 require_usable_by_resources(instance, preferred_region(&self.regions))?;
                 // The count of restores keeps a used restore token from becoming valid again.
-                let restores = former.map(|owner| owner.restores).unwrap_or_default();
+                let restores = former.map_or_default(|owner| owner.restores);
                 instance.spec.meta.owner = Some(Owner { restores, ..Owner::assigned_to(namespace) });
             }
             Ok(())

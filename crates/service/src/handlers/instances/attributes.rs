@@ -152,7 +152,7 @@ impl Service {
         if instance.spec.cluster.auth.enabled == Some(true) {
             return Some(true);
         }
-        let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
+        let members = self.view.status(&instance.id).map_or_default(|status| status.members.clone());
         let asked = async {
             self.clusters.reader.auth_enabled(&self.clusters.targets.resolve(instance, &members).await?).await
         };

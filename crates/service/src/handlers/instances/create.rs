@@ -253,8 +253,7 @@ impl Service {
         let task = Task::start(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
         let mut txn = prepared
-            .map(|prepared| prepared.txn.clone())
-            .unwrap_or_default()
+            .map_or_default(|prepared| prepared.txn.clone())
             .create_instance(&instance)
             .create_task(&task)
             .replace(quota_key, id.as_str().to_owned(), revision);

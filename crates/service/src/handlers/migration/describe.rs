@@ -78,8 +78,7 @@ impl Handler<DescribeEtcdMigration> for Service {
         let public = self.open_public_endpoint(&instance);
         let restore = open.and_then(|_| self.restore_step(&instance.id, &self.restorable_from_records(&instance.id)));
         let steps = progress
-            .map(|progress| next_steps(state, &instance, &status, progress, public, restore.as_ref()))
-            .unwrap_or_default();
+            .map_or_default(|progress| next_steps(state, &instance, &status, progress, public, restore.as_ref()));
         let mut ahead = None;
         if open.is_some() && status.quorum.loss().is_some() && (status.is_source_down() || status.has_lost_history()) {
             ahead = self.newer_watched_writes(&instance, &status, self.archive_state(&instance.id).await?.summary());
@@ -91,7 +90,7 @@ impl Handler<DescribeEtcdMigration> for Service {
             warnings: Some(clients.into_iter().map(|texts| context.language.select(texts)).collect()),
             state: state.as_str().to_owned(),
             reason_is_pause: activity.map(|activity| activity.reason.is_pause()),
-            reason: activity.map(|activity| context.localized_reason(&activity.reason)).unwrap_or_default(),
+            reason: activity.map_or_default(|activity| context.localized_reason(&activity.reason)),
             members,
             next_steps: steps.map(|texts| context.language.select(texts)).collect(),
         })
@@ -118,7 +117,7 @@ fn to_api_hosted_member(instance: &Instance, progress: &MigrationStatus, record:
     EtcdMigrationMember {
         name: instance.id.member_name(record.ordinal),
         side: "hosted".to_owned(),
-        member_id: identity.map(|identity| format!("{:x}", identity.member_id)).unwrap_or_default(),
+        member_id: identity.map_or_default(|identity| format!("{:x}", identity.member_id)),
         role: role.to_owned(),
         peer_url: record.peer_url(),
     }

@@ -47,7 +47,7 @@ impl Handler<FinishEtcdMigration> for Service {
             // Skip the comparison if the source is down or has lost data, because the hosted copy is then the best one
             // left.
             let with_source = status.as_deref().filter(|status| !status.has_lost_history() && !status.is_source_down());
-            let difference = with_source.map(Status::difference_from_source).unwrap_or_default();
+            let difference = with_source.map_or_default(Status::difference_from_source);
             match migration.goal {
                 Goal::Finish => {}
                 _ if !difference.is_empty() => return Err(data_differs_error(id, &difference)),

@@ -103,7 +103,7 @@ impl<'a> EventFilter<'a> {
 }
 
 fn event_member_name(id: &InstanceId, event: &Event) -> String {
-    event.member.map(|ordinal| id.member_name(ordinal)).unwrap_or_default()
+    event.member.map_or_default(|ordinal| id.member_name(ordinal))
 }
 
 /// The events of a task: its acceptance and its result.

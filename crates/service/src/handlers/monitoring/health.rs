@@ -48,7 +48,7 @@ impl Handler<DescribeEtcdHealth> for Service {
         let diagnosis = Diagnosis::from_conditions(&conditions).with_advice(self.advice(&instance, context.now));
         let backup = self.final_backup(&instance);
         let version = self.version_report(context, &instance, &conditions);
-        let raised = self.view.status(&instance.id).map(|status| status.alarms).unwrap_or_default();
+        let raised = self.view.status(&instance.id).map_or_default(|status| status.alarms);
         Ok(DescribeEtcdHealthResponse {
             alarms: Some(alarm_states(raised, &conditions)),
             healthy: diagnosis.is_healthy() && self.is_awake(&instance),
@@ -95,7 +95,7 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
             let diagnosis = Diagnosis::from_conditions(&conditions);
             let worst = diagnosis.main_condition();
             let diagnosis = diagnosis.with_advice(worst.and_then(|_| self.advice(instance, context.now)));
-            let (title, cause) = worst.map(Condition::title_and_cause).unwrap_or_default();
+            let (title, cause) = worst.map_or_default(Condition::title_and_cause);
             let step = worst.map(|worst| first_step(instance, worst, &diagnosis));
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
@@ -108,7 +108,7 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 reason: context.localized_reason(&cause),
                 reason_is_pause: Some(cause.is_pause()),
                 reason_spans: Some(spans::of_reason(&cause, context.language)),
-                next_command: step.as_ref().map(|step| step.command(&instance.id)).unwrap_or_default(),
+                next_command: step.as_ref().map_or_default(|step| step.command(&instance.id)),
                 next_step: step.map(|step| steps::to_api_next_step(&step, "", "", context.language)),
                 last_backup_at: self
                     .restorable_from_records(&instance.id)

@@ -169,7 +169,7 @@ impl Service {
         EtcdPrometheus {
             prometheus_id: id.to_string(),
             status: phase.as_str().to_owned(),
-            reason: status.map(|status| context.localized_reason(&status.reason)).unwrap_or_default(),
+            reason: status.map_or_default(|status| context.localized_reason(&status.reason)),
             url: match self.prometheus.external.get(id) {
                 Some(url) => Some(url.clone()),
                 None => status.and_then(|status| status.address).map(|address| format!("http://{address}")),
@@ -199,7 +199,7 @@ impl Service {
                 .to_owned()
         } else if self.prometheus.grafana {
             let problem = status.and_then(|status| status.grafana_problem.as_ref());
-            problem.map(|problem| context.localized_reason(problem)).unwrap_or_default()
+            problem.map_or_default(|problem| context.localized_reason(problem))
         } else {
             context.language.select(NO_GRAFANA_MESSAGE).to_owned()
         }

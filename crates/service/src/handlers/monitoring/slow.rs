@@ -47,7 +47,7 @@ impl Handler<DescribeEtcdSlowRequests> for Service {
         self.require_key_name_access(context, &request.instance_id)?;
         let options = parse_grouping_options(request.prefix, request.depth, request.separator)?;
         let since = context.now.checked_sub(Duration::from_secs(request.seconds.unwrap_or(3600))).unwrap_or_default();
-        let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
+        let members = self.view.status(&instance.id).map_or_default(|status| status.members.clone());
         let mut reads = Vec::new();
         for member in &members {
             reads.push(self.with_timeout(READ_TIMEOUT, self.read_slow_requests(&instance, member.ordinal, since)));

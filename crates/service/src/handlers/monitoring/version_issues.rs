@@ -157,7 +157,7 @@ impl<'a> Issue<'a> {
             Kind::EndOfLife => Text::new("has reached end of life", "已停止维护"),
             Kind::AuthBypass => Text::new("has a permission bypass", "存在权限绕过漏洞"),
         };
-        let fix = self.fixed.map(|to| text!(" that is fixed in {to}", "，已在 {to} 中修复")).unwrap_or_default();
+        let fix = self.fixed.map_or_default(|to| text!(" that is fixed in {to}", "，已在 {to} 中修复"));
         let more = match others + 1 {
             1 => Text::default(),
             all => text!(" (1 of {all} known issues)", "（共 {all} 个已知问题）"),

@@ -188,7 +188,7 @@ impl KeyVerdict {
     /// The lines of a value are indented, so that they cannot imitate a key.
     pub fn print(&self, ui: &Ui) -> Result<()> {
         let (operation, reason) = self.verdict.operation_and_skip_reason();
-        let reason = reason.map(|(_, words)| format!("  ({words})")).unwrap_or_default();
+        let reason = reason.map_or_default(|(_, words)| format!("  ({words})"));
         say!(ui, "{operation:6}  {}{reason}", escape_key_as_word(&self.key))?;
         self.difference.iter().flatten().try_for_each(|line| say!(ui, "  {}", one_line(line)))
     }

@@ -62,7 +62,7 @@ mod tests {
     fn recorded_import_is_one_change() {
         assert_eq!(commands("undo", &outcome([9, 5], "_all:import.7@5-12")), ["undo --change _all:import.7@5-12"]);
         assert_eq!(commands("undo", &outcome([], "_all:import.7@5")), ["undo --change _all:import.7@5"]);
-        assert!(commands("undo", &Outcome::default()).is_empty());
+        assert_eq!(commands("undo", &Outcome::default()), [""; 0]);
     }
 
     #[test]

@@ -68,7 +68,7 @@ impl History {
         let stretch = std::mem::replace(&mut self.stretch, watch.map(|watch| Box::new(watch.stretch.clone())));
         if is_in_doubt {
             let earlier = self.doubt.take().filter(|doubt| Some(&doubt.stretch) == stretch.as_deref());
-            let mut objects = earlier.map(|doubt| doubt.objects).unwrap_or_default();
+            let mut objects = earlier.map_or_default(|doubt| doubt.objects);
             objects.extend(self.unconfirmed.iter().filter(|object| !kept_before.contains(object)).cloned());
             self.doubt = stretch.map(|stretch| Box::new(Doubt { stretch: *stretch, at: now, objects }));
         }
@@ -141,7 +141,7 @@ mod tests {
 
         compare(&mut history, Some(&watch(5, 290)), 310);
         history.apply_watch_report(&watch(5, 311), at(312));
-        assert!(history.unconfirmed.is_empty());
+        assert_eq!(history.unconfirmed, [""; 0]);
     }
 
     #[test]

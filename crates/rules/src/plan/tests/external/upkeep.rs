@@ -169,7 +169,7 @@ fn fault_stops_the_upkeep_until_the_next_window() {
     cluster.run(1);
     cluster.set_health(2, healthy);
 
-    assert!(cluster.run(600).is_empty());
+    assert_eq!(cluster.run(600), []);
     assert_eq!(cluster.state(), Some(stopped(Fact::NotHealthyVoter { ordinal: 2 })));
     cluster.second = OPENS + DAY;
     assert_eq!(cluster.run(1), [(0, defragment(1))]);
@@ -182,7 +182,7 @@ fn defragmented_member_must_serve_by_the_end_of_the_pause() {
     cluster.set_health(1, Health::NotAsked);
     cluster.run(59);
     assert_eq!(cluster.state(), Some(UpkeepState::BetweenSteps));
-    assert!(cluster.run(1).is_empty());
+    assert_eq!(cluster.run(1), []);
     assert_eq!(cluster.state(), Some(stopped(Fact::NotHealthyVoter { ordinal: 1 })));
 }
 
@@ -203,15 +203,15 @@ fn failed_or_lost_step_is_not_repeated() {
     let mut failed = Attached::fragmented();
     let action = failed.start_step().expect("a first step");
     failed.finish_step(&action, Some("no space left".into()));
-    assert!(failed.run(600).is_empty());
+    assert_eq!(failed.run(600), []);
 
     let mut lost = Attached::fragmented();
     let action = lost.start_step().expect("a first step");
     lost.world.2.jobs = vec![Job { action, started_at: at(OPENS), state: JobState::Running }];
-    assert!(lost.run(100).is_empty());
+    assert_eq!(lost.run(100), []);
     assert_eq!(lost.state(), Some(UpkeepState::Defragmenting));
     lost.world.2.jobs.clear();
-    assert!(lost.run(500).is_empty());
+    assert_eq!(lost.run(500), []);
     assert_eq!(lost.state(), Some(stopped(Fact::StepOutcomeUnknown)));
 }
 
@@ -220,9 +220,9 @@ fn withdrawn_consent_ends_the_attempt_of_this_window() {
     let mut cluster = Attached::fragmented();
     cluster.run(10);
     cluster.world.0.spec.meta.auto_defrag = false;
-    assert!(cluster.run(100).is_empty());
+    assert_eq!(cluster.run(100), []);
     cluster.world.0.spec.meta.auto_defrag = true;
-    assert!(cluster.run(400).is_empty());
+    assert_eq!(cluster.run(400), []);
 }
 
 #[test]
@@ -248,6 +248,6 @@ fn leadership_is_transferred_only_once() {
     let before = cluster.world.2.clone();
     cluster.run(121);
     cluster.world.2 = before;
-    assert!(cluster.run(400).is_empty());
+    assert_eq!(cluster.run(400), []);
     assert_eq!(cluster.state(), Some(stopped(Fact::LeadershipReturned { ordinal: 0 })));
 }

@@ -199,7 +199,7 @@ pub(super) fn wrong_version(major: u16, minor: u16, requested: &EtcdVersion) -> 
 }
 
 pub(super) fn no_compatible_version(source: Option<(u16, u16)>) -> Error {
-    let source = source.map(|(major, minor)| format!(" {major}.{minor}")).unwrap_or_default();
+    let source = source.map_or_default(|(major, minor)| format!(" {major}.{minor}"));
     refusal!(
         OperationDenied,
         "The server offers no version that can restore a snapshot of etcd{source}. Run `cetcd versions import BUNDLE` on the server, or add an image to the Helm chart.",

@@ -215,7 +215,7 @@ struct CleanupTask<S> {
 impl<S: AsRef<Service> + Send + Sync + 'static> Task for CleanupTask<S> {
     async fn step(&mut self) -> NextRun {
         let (service, imports) = (self.service.as_ref(), &self.imports);
-        let entries = service.store.range(IMPORTS).await.map(|range| range.entries).unwrap_or_default();
+        let entries = service.store.range(IMPORTS).await.map_or_default(|range| range.entries);
         for entry in &entries {
             let Ok(import) = serde_json::from_slice::<Import>(&entry.value) else { continue };
             let has_crashed = imports.is_sole && import.process != imports.process;

@@ -20,7 +20,7 @@ pub(super) fn member_handover(spec: &MemberSpec, site: &ProcessSite) -> MemberHa
     // Without its data, the member must not start under its old identity.
     let conditions = [format!("AssertPathIsDirectory={}", escape_unit_path(&site.dir.join("data/member")))];
     let mut settings = vec![format!("WorkingDirectory={}", escape_unit_path(&site.dir))];
-    let limits = site.resources.map(|resources| resources.limits).unwrap_or_default();
+    let limits = site.resources.map_or_default(|resources| resources.limits);
     settings.extend(limits.millicores.map(|millicores| format!("CPUQuota={}%", millicores.div_ceil(10))));
     settings.extend(limits.memory_bytes.map(|bytes| match bytes % (1 << 30) {
         0 => format!("MemoryMax={}G", bytes >> 30),

@@ -27,7 +27,7 @@ pub(super) fn message(language: Language, event: &Event, member: &str) -> String
         EventKind::StatusChanged => &describe_state_change(language, &event.detail),
         _ => &event.detail,
     };
-    let since = event.since.map(|since| format!("{since:.0}")).unwrap_or_default();
+    let since = event.since.map_or_default(|since| format!("{since:.0}"));
     let repeats = event
         .times
         .map(|times| text!("This happened {times} times since {since}.", "自 {since} 起共发生 {times} 次。"));

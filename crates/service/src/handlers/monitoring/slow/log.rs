@@ -122,7 +122,7 @@ fn parse(line: &Value, logged: Timestamp) -> Option<SlowRequest> {
         finished: started.and_then(|started| started.checked_add(took).ok()).unwrap_or(logged),
         took,
         operation: operation.to_owned(),
-        key: body.iter().find(|(name, _)| has_key && *name == "key").map(|(_, key)| unquote(key)).unwrap_or_default(),
+        key: body.iter().find(|(name, _)| has_key && *name == "key").map_or_default(|(_, key)| unquote(key)),
         response_bytes: response_bytes.unwrap_or(0),
         remote: text("remote").parse().ok(),
         id: numeric_field(&body, "ID"),
