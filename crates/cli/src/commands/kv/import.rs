@@ -203,7 +203,7 @@ fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Resu
         [command] => inform!(ui, "To undo the import, run: {command}"),
         commands => inform!(ui, "To undo the import, run:\n  {}", commands.join("\n  ")),
     }
-    if outcome.has_unrecorded {
+    if !outcome.is_recorded() {
         inform!(ui, "warning: the service has not recorded all of this import, so history lists it in several lines.");
     }
     if outcome.is_uncertain {

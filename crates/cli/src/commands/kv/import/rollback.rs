@@ -17,7 +17,7 @@ pub fn commands(undo: &str, outcome: &Outcome) -> Vec<String> {
     let is_large = outcome.done > MAX_UNDO_KEYS;
     let parts: Vec<&[u64]> = revisions.chunks(if is_large { REVISIONS_PER_UNDO } else { usize::MAX }).collect();
 
-    let recorded = outcome.recorded.as_ref().filter(|_| !outcome.has_unrecorded);
+    let recorded = outcome.recorded.as_ref().filter(|_| outcome.is_recorded());
     let changes: Vec<Vec<String>> = match recorded {
         Some((_, id)) => {
             split_id(id, &parts).unwrap_or_else(|| vec![id.clone()]).into_iter().map(|id| vec![id]).collect()
@@ -72,8 +72,15 @@ mod tests {
     }
 
     #[test]
+    fn record_that_lost_the_first_parts_is_not_used() {
+        let evicted = Outcome { done: 3, ..outcome([5, 6, 9], "_all:import.7@9") };
+        assert_eq!(commands("undo", &evicted), ["undo --change _all@5-6 --change _all@9-9"]);
+    }
+
+    #[test]
     fn very_large_import_is_undone_in_parts() {
-        let large = Outcome { done: 192_000, ..outcome(2..1502, "_all:import.7@2-1501") };
+        let recorded = Some((192_000, "_all:import.7@2-1501".to_owned()));
+        let large = Outcome { done: 192_000, revisions: (2..1502).collect(), recorded, ..Outcome::default() };
         let expected = ["undo --change _all:import.7@2-1001", "undo --change _all:import.7@1002-1501"];
         assert_eq!(commands("undo", &large), expected);
     }

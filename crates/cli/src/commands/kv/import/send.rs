@@ -68,6 +68,13 @@ impl Outcome {
         Self { error: Some(error), ..Self::default() }
     }
 
+    /// Whether the service's record has every key that was written. The service drops old records when it has too many,
+    /// even that of a running import.
+    pub fn is_recorded(&self) -> bool {
+        let recorded_keys = self.recorded.as_ref().map_or(0, |(keys, _)| *keys);
+        !self.has_unrecorded && recorded_keys >= self.done as u64
+    }
+
     fn absorb(&mut self, part: Self) {
         self.done += part.done;
         self.revisions.extend(part.revisions);
