@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn first_block_decides_whatever_its_label() {
-        let pair = rcgen::KeyPair::generate().unwrap();
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let (key, public) = (pair.serialize_pem(), pair.public_key_pem());
         let other = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap().serialize_pem();
         for file in [format!("{key}{public}"), format!("{key}{other}"), key.replace("PRIVATE", "EC PRIVATE")] {

@@ -61,15 +61,18 @@ def _java(code: str, folder: Path) -> list[str | Path]:
 
 def _rust(code: str, folder: Path) -> list[str | Path]:
     """Links against the crates of the debug build, which has etcd-client too."""
-    built = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/deps"
-    command: list[str | Path] = ["rustc", "--edition=2021", f"-Ldependency={built}", "-o", folder / "hello", folder / "hello.rs"]
-    client = max(built.glob("libetcd_client-*.rlib"), key=os.path.getmtime, default=None)
+    built = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "debug/build"
+    client = max(built.glob("etcd-client/*/out/*.rlib"), key=os.path.getmtime, default=None)
     if not client:
         pytest.skip("the Rust sample needs the debug build")
     # Each profile builds its own Tokio. A library's metadata has the suffixes of its dependencies.
-    metadata = client.read_bytes()
-    tokio = next(found for found in built.glob("libtokio-*.rlib") if found.stem.removeprefix("libtokio").encode() in metadata)
-    command += [f"--extern=etcd_client={client}", f"--extern=tokio={tokio}"]
+    metadata = client.with_suffix(".rmeta").read_bytes()
+    tokio = next(found for found in built.glob("tokio/*/out/*.rlib") if found.stem.removeprefix("libtokio").encode() in metadata)
+
+    command: list[str | Path] = ["rustc", "--edition=2024", "-o", folder / "hello", folder / "hello.rs"]
+    command += [f"-Ldependency={out}" for out in built.glob("*/*/out")]
+    for name, library in {"etcd_client": client, "tokio": tokio}.items():
+        command += [f"--extern={name}={library}", f"--extern={name}={library.with_suffix('.rmeta')}"]
 
     (folder / "hello.rs").write_text(code)
     _run(command, ROOT)
