@@ -73,7 +73,11 @@ pub fn plan_chores<'a>(
                 plan_trim(timeline, horizon, cutoff).or_else(|| plan_trim_unreadable(timeline, horizon, cutoff))
             };
             chores.extend(horizon.and_then(trimmed));
-            chores.extend(timeline.segments.iter().any(|segment| !segment.is_merged).then_some(Chore::Merge(timeline)));
+
+            // A cut keeps the whole segment that reaches its base. Merged, that could be all of the log before it.
+            let awaits_base = record.is_current(&timeline.id) && record.needs_base_for_size_limit();
+            let has_small_segments = timeline.segments.iter().any(|segment| !segment.is_merged);
+            chores.extend((has_small_segments && !awaits_base).then_some(Chore::Merge(timeline)));
         }
     }
     // A merge needs space, and deletions free some.

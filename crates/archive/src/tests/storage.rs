@@ -186,6 +186,20 @@ async fn limit_gives_up_the_oldest_moments_and_never_the_newest_base() {
 }
 
 #[tokio::test]
+async fn log_is_not_merged_while_the_limit_awaits_a_base() {
+    let (whole, catalog) = two_timelines().await;
+    for (limit, expected) in [(100, &["0-a", "1-a"][..]), (4, &["0-a"])] {
+        let mut record = ArchiveRecord { max_mib: Some(limit), ..whole.clone() };
+        record.record_sizes(&catalog, &whole.shipped);
+
+        let merged = plan::plan_chores(&record, &catalog, 0, Timestamp::UNIX_EPOCH).into_iter().filter_map(|chore| {
+            if let plan::Chore::Merge(timeline) = chore { Some(timeline.id.as_str()) } else { None }
+        });
+        assert_eq!(merged.collect::<Vec<_>>(), expected, "{limit}");
+    }
+}
+
+#[tokio::test]
 async fn limit_spares_foreign_and_rival_timelines() {
     let (whole, catalog) = two_timelines().await;
     let limited = ArchiveRecord { max_mib: Some(6), ..whole };
