@@ -114,7 +114,7 @@ def test_many_objects_in_a_distant_bucket_are_listed_and_restored(version, tmp_p
         expect_restorable(subject)
 
         def is_counted():
-            own = sum(len(minio.get(name)) for name in minio.list(f"{PREFIX}/archive/") if name not in added)
+            own = sum(len(minio.get(name)) for name in minio.list(f"{PREFIX}/archive/") if subject.id in name and name not in added)
             return subject.describe()["Bytes"] == own + sum(map(len, added.values()))
 
         until("every object is counted once", is_counted, 30, 1)

@@ -12,7 +12,12 @@ mod resume;
 
 use cetcd_core::{
     EtcdVersion, Instance, Status,
-    recorded::{lineage::Branch, planned_stop::Cause, recovery::QuorumState, status::MemberRecord},
+    recorded::{
+        lineage::{Branch, ForkReason},
+        planned_stop::Cause,
+        recovery::QuorumState,
+        status::MemberRecord,
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -220,6 +225,10 @@ fn choose_timeline(inputs: &Inputs<'_>, instance: &Instance) -> Option<Step> {
     let Inputs { status, record, incarnation, place, .. } = *inputs;
     let own = record.current.as_ref().filter(|_| record.incarnation == incarnation);
     status.cluster_id.filter(|_| status.observed_generation > 0)?;
+    // The reconciler is about to leave the branch of a withdrawn loss. A timeline on it would pass for another history.
+    if ForkReason::between(status, status) == Some(ForkReason::Dismissal) {
+        return Some(Step::Wait);
+    }
     // A recovered store gives up its timeline at once, because the old host may still be writing it.
     let Some(current) = own else { return Some(Step::StartTimeline { forked: None }) };
     if !is_history_stable(status) {
