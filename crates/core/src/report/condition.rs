@@ -108,10 +108,21 @@ pub fn title_override(reason: &Reason) -> Option<Text<&'static str>> {
 
 /// The advice for a failing condition whose reason contradicts the usual advice of its kind, in English and in Chinese.
 pub fn advice_override(reason: &Reason) -> Option<Text<&'static str>> {
+    if awaits_upkeep(reason) {
+        return Some(Text::new(
+            "No action is needed. `cetcd settings ID` shows the maintenance window.",
+            "无需处理。可用 `cetcd settings ID` 查看维护时段。",
+        ));
+    }
     matches!(reason.facts().first()?, Fact::PossibleClone { .. }).then_some(Text::new(
         "The storage works, and new backups reach it. If this host is production and the old one is gone for good, run `cetcd store claim --all` on this host. On a test or a clone, do nothing.",
         "存储工作正常，新的备份也能写入。如果此主机是生产环境，且旧主机已永久停用，请在此主机上运行 `cetcd store claim --all`。如果这是测试环境或克隆，则无需任何操作。",
     ))
+}
+
+/// Whether the automatic defragmentation of an attached cluster is running or will run, so that the owner need not act.
+pub fn awaits_upkeep(reason: &Reason) -> bool {
+    reason.facts().iter().any(|fact| matches!(fact, Fact::UpkeepScheduled | Fact::UpkeepRunning))
 }
 
 /// Whether the condition is only a notice about the etcd version. Nearly every release has a known issue, so such a
@@ -240,6 +251,16 @@ mod tests {
         assert_eq!(title, text!("2 of 3 members are down", "3 个成员中有 2 个不可用"));
         assert_eq!(shown, cause);
         assert_eq!(failing(cause).title_and_cause().0, text!("a member is down", "有成员不可用"));
+    }
+
+    #[test]
+    fn only_an_upkeep_that_will_run_replaces_the_advice_to_defragment() {
+        for fact in [Fact::UpkeepScheduled, Fact::UpkeepRunning] {
+            let advice = advice_override(&fact.into()).expect("an advice");
+            assert!(advice.en.starts_with("No action is needed."), "{advice:?}");
+        }
+        let blocked = Fact::UpkeepBlocked { because: Fact::NoMaintenanceWindow.into() };
+        assert_eq!(advice_override(&blocked.into()), None);
     }
 
     #[test]

@@ -128,7 +128,11 @@ fn decode_base64(name: &str, text: &str) -> Result<Vec<u8>> {
 }
 
 fn not_a_string(name: &str) -> anyhow::Error {
-    anyhow!("the value of `{}` is not a string. Quote it, or write \"\" for an empty value", syntax::excerpt(name))
+    let name = syntax::excerpt(name);
+    anyhow!(
+        "the value of `{name}` is not a string. Quote it, or write \"\" for an empty value. The map must be flat: give \
+         each nested value a key of its own, such as `db/host`"
+    )
 }
 
 impl Contents {

@@ -218,6 +218,9 @@ impl Service {
 
 /// The step to take first if `condition` fails.
 fn first_step(instance: &Instance, condition: &Condition, diagnosis: &Diagnosis<'_>) -> Suggestion {
+    if condition::awaits_upkeep(&condition.reason) {
+        return Suggestion::Status;
+    }
     let step = diagnosis.step_for(condition);
     step.map_or_else(|| condition.kind.first_step_for(!instance.spec.hosting.is_hosted()), NextStep::suggestion)
 }
