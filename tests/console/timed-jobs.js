@@ -20,6 +20,7 @@ let work;
 
 const dialog = () => page.getByRole('dialog');
 const button = (name, within = page) => within.getByRole('button', { name, exact: true });
+const link = (name) => page.locator('main').getByRole('link', { name, exact: true });
 const setting = (name) => page.getByRole('group', { name, exact: true });
 const running = () => page.locator('main .heading [data-status=running]');
 const open = (id, view, search = {}) => page.goto(`${ORIGIN}/instances/${id}/${view}?${new URLSearchParams(search)}`);
@@ -216,7 +217,9 @@ const JOBS = {
     await seen(dialog().locator('[data-newest]'));
     return async () => {
       await confirmByName(name);
-      await seen(button(`Restore ${name}`));
+      // The deleted instances have several pages, so this one may not be shown among them.
+      await seen(page.locator('.deleted-instances'));
+      await until('the instance has left the list', () => link(name).isHidden());
     };
   },
 };
