@@ -50,8 +50,10 @@ def test_consent_lets_cetcd_defragment_the_leader_after_a_transfer(version, tmp_
 @pytest.mark.variant
 def test_status_names_etcds_option_if_history_fills_the_quota(version, tmp_path):
     with source_and_server(tmp_path, version, f"--quota-backend-bytes={20 * MB}") as (source, server):
-        for _ in range(13):
-            source.etcdctl("put", "big", stdin="x" * MB)
+        # Small values, because etcd rewrites whole pages and so grows in large steps.
+        while min(one["dbSizeInUse"] for one in statuses(source)) < 15 * MB:
+            for _ in range(8):
+                source.etcdctl("put", "big", stdin="x" * (MB // 10))
         api = Sdk(server)
         instance = cetcd(server, "attach", "prod", "--endpoints", ",".join(source.urls), "--no-archive").strip()
         cetcd(server, "settings", "prod", "--auto-defrag", "on", "--window", window_in(-1))
