@@ -71,7 +71,7 @@ EDITS = {
 POINTS = [{"latest": True, "acceptLoss": True}, {"time": "2020-01-01T00:00:00Z"}, {"revision": 2, "timeline": "old"}]
 SOURCES = [{"backup": "monday"}, {"snapshot": "monday"}, *({"pointInTime": point} for point in POINTS)]
 BOOTSTRAPS = [SOURCES[0], {"instanceId": "etcd-abcd1234", **SOURCES[1]}, *({"instance": NAME, **source} for source in SOURCES[2:])]
-RESTORES = [{"token": "outdated", "skipBackup": True, **source} for source in SOURCES]
+RESTORES = [{"token": "outdated", "skipBackup": True, "restoreUsers": False, **source} for source in SOURCES]
 IMMUTABLE = {"vpcId": "vpc-abcd1234", "clientAuth": "none"}
 # These have tests of their own.
 SPECIAL = [

@@ -35,7 +35,7 @@ def write_megabytes(source: Source, prefix: str, count: int) -> None:
 def delete_and_compact(source: Source, prefix: str) -> None:
     """Turns the keys into free pages. etcd updates the size in use only when it commits a write."""
     source.etcdctl("del", "--prefix", prefix)
-    source.etcdctl("compact", "--physical", str(source.state()[0]))
+    source.etcdctl("compact", "--physical", "--command-timeout=55s", str(source.state()[0]))
 
     def is_freed() -> bool:
         source.etcdctl("put", "commit", "1")
