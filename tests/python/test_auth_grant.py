@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 from support.command import cetcd, output_of
-from support.server import VERSIONS, installed
+from support.server import NO_RATE_LIMIT, VERSIONS, Server, installed
 from support.terminal import on_screen
 
 LIMITS = ["--read-prefix", "/config/", "--write-prefix", "/app/"]
@@ -123,9 +123,18 @@ def test_grant_checks_its_directory_and_prefixes_first(server, version):
     assert (server.home / "kept/client.key").read_bytes() == (server.home / "roots/client.key").read_bytes()
 
 
-def test_grant_on_a_version_with_a_bypass_needs_consent(own_server):
-    server = own_server
-    create(server, installed("v3.5.16"), "old")
+@pytest.fixture
+def two_version_server(tmp_path):
+    """The advice prefers an installed fix, so this server must not see the other versions on the machine."""
+    for version in map(installed, ("v3.5.16", "v3.6.18")):
+        (tmp_path / version).symlink_to(VERSIONS / version)
+    with Server({**NO_RATE_LIMIT, "CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_SEARCH_PATH": "false"}) as server:
+        yield server.start()
+
+
+def test_grant_on_a_version_with_a_bypass_needs_consent(two_version_server):
+    server = two_version_server
+    create(server, "v3.5.16", "old")
     grant = ["auth", "grant", "old", "app", *LIMITS, "--out", "app"]
     refusal = cetcd(server, *grant, "--enable-auth", "--yes", code=1)
     assert "fixed in v3.5.33" in refusal and "cetcd upgrade old v3.5.33" in refusal and "--accept-bypass" in refusal
@@ -136,7 +145,7 @@ def test_grant_on_a_version_with_a_bypass_needs_consent(own_server):
     on_screen(server, *grant, answers=["y"])
     cetcd(server, *grant, "--accept-bypass")
 
-    create(server, installed("v3.6.18"), "fixed")
+    create(server, "v3.6.18", "fixed")
     cetcd(server, "auth", "grant", "fixed", "app", *LIMITS, "--out", "fixed", "--enable-auth")
 
 
