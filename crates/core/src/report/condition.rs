@@ -114,6 +114,12 @@ pub fn advice_override(reason: &Reason) -> Option<Text<&'static str>> {
             "无需处理。可用 `cetcd settings ID` 查看维护时段。",
         ));
     }
+    if reason.facts().iter().any(|fact| matches!(fact, Fact::UpkeepBlocked { .. })) {
+        return Some(Text::new(
+            "Remove what blocks the automatic defragmentation. Or run `cetcd defrag ID` at a quiet time, because each member stops serving while it is defragmented.",
+            "请排除阻碍自动整理的原因。也可以在业务低峰期执行 `cetcd defrag ID`，因为成员在整理期间无法提供服务。",
+        ));
+    }
     matches!(reason.facts().first()?, Fact::PossibleClone { .. }).then_some(Text::new(
         "The storage works, and new backups reach it. If this host is production and the old one is gone for good, run `cetcd store claim --all` on this host. On a test or a clone, do nothing.",
         "存储工作正常，新的备份也能写入。如果此主机是生产环境，且旧主机已永久停用，请在此主机上运行 `cetcd store claim --all`。如果这是测试环境或克隆，则无需任何操作。",
@@ -254,13 +260,18 @@ mod tests {
     }
 
     #[test]
-    fn only_an_upkeep_that_will_run_replaces_the_advice_to_defragment() {
+    fn upkeep_that_will_run_needs_no_action() {
         for fact in [Fact::UpkeepScheduled, Fact::UpkeepRunning] {
             let advice = advice_override(&fact.into()).expect("an advice");
             assert!(advice.en.starts_with("No action is needed."), "{advice:?}");
         }
+    }
+
+    #[test]
+    fn blocked_upkeep_gets_no_advice_to_turn_it_on() {
         let blocked = Fact::UpkeepBlocked { because: Fact::NoMaintenanceWindow.into() };
-        assert_eq!(advice_override(&blocked.into()), None);
+        let advice = advice_override(&blocked.into()).expect("an advice");
+        assert!(advice.en.contains("cetcd defrag ID") && !advice.en.contains("--auto-defrag"), "{advice:?}");
     }
 
     #[test]
