@@ -104,7 +104,7 @@ def test_quota_warning_and_alarm_of_the_source_are_reported(tmp_path, version):
 
 
 def test_finish_disconnects_clients_only_if_that_is_accepted(tmp_path, version):
-    with migrating(tmp_path, version, 1) as (source, server, _, _):
+    with migrating(tmp_path, version, 1) as (source, server, api, instance):
         lock = [VERSIONS / version / "etcdctl", f"--endpoints={source.urls[0]}", *source.pki.flags(), "lock", "name"]
         counted, finish = "watch streams: 1, lease streams: 1", ["migrate", "finish", "prod"]
         with watch(source, source.urls, tmp_path / "watch"), words_of(lock, tmp_path / "lock", ENVIRONMENT):
@@ -113,6 +113,9 @@ def test_finish_disconnects_clients_only_if_that_is_accepted(tmp_path, version):
                 refusal = cetcd(server, *finish, *flags, code=3)
                 assert counted in refusal and "--ignore-clients" in refusal
             assert counted in on_screen(server, *finish, answers=["wrong"], code=1).text
+            request = json.dumps({"InstanceId": instance})
+            assert counted in cetcd(server, "api", "call", "FinishEtcdMigration", "--json", request, "--yes", code=3)
+            assert migration(api, instance)["State"] == "ready"
         until("the clients are gone", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
         cetcd(server, *finish, "--dry-run")
         with watch(source, source.urls, tmp_path / "watch"):

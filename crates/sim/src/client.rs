@@ -357,6 +357,8 @@ impl Client {
                 self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest {
                     instance_id,
                     force,
+                    // The simulated source has no metrics, so its clients cannot be counted.
+                    refuse_if_clients: Some(false),
                     ..Default::default()
                 })
                 .await

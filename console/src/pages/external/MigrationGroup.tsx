@@ -109,10 +109,16 @@ function EndEditor({ action, hint, force, submit }: { action: string; hint: stri
   const [discardsV2, setDiscardsV2] = useState(false)
   const [isForced, setForced] = useState(false)
   const [typed, setTyped] = useState('')
+  // The confirmation covers the clients only if the dialog warns of them.
+  const showsClients = finishes && Boolean(clients.data?.Warnings?.length)
   return (
     <Editor
       action={action}
-      request={{ Force: isForced, ...(discardsV2 ? { DiscardV2Data: true } : {}) }}
+      request={{
+        Force: isForced,
+        ...(discardsV2 ? { DiscardV2Data: true } : {}),
+        ...(showsClients ? { RefuseIfClients: false } : {}),
+      }}
       hint={hint}
       submit={submit}
       danger

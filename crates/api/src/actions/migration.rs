@@ -99,8 +99,9 @@ action! {
             "Force" force: Option<bool> => example("false");
             /// Whether to finish although the source has v2 data, which hosted members do not serve. Default: false.
             "DiscardV2Data" discard_v2_data: Option<bool> => example("false");
-            /// Whether to refuse if the source has open watch or lease streams, or if they cannot be counted. Default: false.
-            "RefuseIfClients" refuse_if_clients: Option<bool> => example("false");
+            /// Whether to refuse if the source has open watch or lease streams, or if they cannot be counted. Default: true,
+            /// unless `Force` is true.
+            "RefuseIfClients" refuse_if_clients: Option<bool> => example("true");
         }
         response: FinishEtcdMigrationResponse {
             /// The clients that were still connected to the source, in the language of the request.

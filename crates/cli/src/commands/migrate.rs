@@ -187,7 +187,7 @@ pub fn run(global: &Global, command: &Migrate) -> Result<()> {
             let request = FinishEtcdMigrationRequest {
                 instance_id: id.clone(),
                 force: Some(*force),
-                refuse_if_clients: refuse_if_clients.then_some(true),
+                refuse_if_clients: Some(refuse_if_clients),
                 discard_v2_data: discard_v2_data.then_some(true),
             };
             report_next_steps(client, id, change_or_join(client, id, "finish_migration", &request, wait))

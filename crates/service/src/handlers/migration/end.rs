@@ -35,6 +35,7 @@ impl Handler<FinishEtcdMigration> for Service {
             self.require_no_v2_data(context, &request.instance_id).await?;
         }
         let is_forced = request.force == Some(true);
+        let refuses_clients = request.refuse_if_clients.unwrap_or(!is_forced);
         let known = self.visible_instance(context, &request.instance_id)?;
         let clients = self.source_client_warnings(&known).await;
         let change = |instance: &mut Instance| {
@@ -57,7 +58,7 @@ impl Handler<FinishEtcdMigration> for Service {
                 Goal::Join | Goal::Abort | Goal::Abandon => return Err(no_member_reached_error(id)),
             }
 
-            if request.refuse_if_clients == Some(true) && migration.goal != Goal::Finish && !clients.is_empty() {
+            if refuses_clients && migration.goal != Goal::Finish && !clients.is_empty() {
                 return Err(clients_connected_error(&request.instance_id, &clients));
             }
 
