@@ -5,6 +5,7 @@ use cetcd_core::{
     recorded::{
         backup::timeline::VersionAbsence,
         lineage::detection::{Stretch, WatchReport},
+        status::Defragmenting,
     },
     report::{
         condition::{ConditionKind, Severity},
@@ -23,8 +24,8 @@ use crate::{
 const MAX_LAG_SECONDS: i64 = 90;
 /// The lag at which an archive counts as failing if it also reports an error.
 const MAX_LAG_WITH_ERROR_SECONDS: i64 = 5;
-/// The longest planned restart of a member.
-const MAX_PLANNED_STOP_SECONDS: i64 = 300;
+/// The longest lag that a planned stop of all members leaves. A defragmentation may take longer than any restart.
+const MAX_PLANNED_LAG_SECONDS: i64 = Defragmenting::MAX_DURATION.as_secs() + MAX_LAG_SECONDS;
 /// How long a gap raises a warning. The time is limited because a gap cannot be repaired.
 const GAP_WARNING_DURATION: SignedDuration = SignedDuration::from_hours(24);
 
@@ -192,7 +193,8 @@ impl ArchiveRecord {
         let Some(quorum) = status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum) else { return false };
         let lasted = now.duration_since(quorum.since).as_secs();
         let is_explained = if quorum.holds {
-            lasted <= MAX_LAG_WITH_ERROR_SECONDS && lag_seconds <= MAX_PLANNED_STOP_SECONDS
+            let has_just_returned = lasted <= MAX_LAG_WITH_ERROR_SECONDS && lag_seconds <= MAX_PLANNED_LAG_SECONDS;
+            has_just_returned || is_lag_from_new_defragmentation(status, lag_seconds, now)
         } else {
             quorum.is_planned() && lag_seconds <= lasted + MAX_LAG_SECONDS
         };
@@ -266,5 +268,50 @@ impl ArchiveRecord {
         let (holds, since) = (facts.is_empty(), gap.map_or(since, |gap| gap.from.time));
         let reason: Reason = facts.into_iter().collect();
         Finding::new(holds, reason).since(since).with_severity((is_notice && !holds).then_some(Severity::Info))
+    }
+}
+
+/// Whether the only member is being defragmented. The archiver notices that before the controller reports the outage.
+fn is_lag_from_new_defragmentation(status: &Status, lag_seconds: i64, now: Timestamp) -> bool {
+    let Some(running) = status.defragmenting.filter(|_| status.members.len() == 1) else { return false };
+    let lasted = now.duration_since(running.since).as_secs();
+    lasted <= MAX_LAG_SECONDS && lag_seconds <= lasted + MAX_LAG_SECONDS
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::{
+        report::condition::Condition,
+        testing::{at, status},
+    };
+
+    use super::*;
+
+    /// The quorum has held since second 0, and member 0 is being defragmented since second 1000.
+    fn defragmenting(members: u8) -> Status {
+        Status {
+            conditions: vec![Condition::new(ConditionKind::Quorum, true, Reason::default(), at(0))],
+            defragmenting: Some(Defragmenting { ordinal: 0, since: at(1000) }),
+            ..status(members)
+        }
+    }
+
+    #[test]
+    fn defragmentation_of_the_only_member_explains_a_new_lag() {
+        let is_explained =
+            |status: &Status, lag, now| ArchiveRecord::default().is_lag_from_planned_stop(status, lag, at(now));
+
+        assert!(is_explained(&defragmenting(1), 8, 1001));
+        assert!(!is_explained(&defragmenting(1), 200, 1001), "the lag is older");
+        assert!(!is_explained(&defragmenting(1), 200, 1200), "the member would have stopped serving");
+        assert!(!is_explained(&defragmenting(3), 8, 1001), "the others accept writes");
+    }
+
+    #[test]
+    fn lag_of_a_long_defragmentation_is_explained_just_after_it() {
+        let status = Status { defragmenting: None, ..defragmenting(1) };
+        let is_explained = |now| ArchiveRecord::default().is_lag_from_planned_stop(&status, 500, at(now));
+
+        assert_eq!([2, 30].map(is_explained), [true, false]);
     }
 }
