@@ -1,7 +1,7 @@
 //! Encrypts the cached values in an index, and masks their hashes. This uses ring, which is fast in every build
 //! profile.
 
-use std::io;
+use std::{cell::RefCell, io};
 
 use cetcd_store::seal::Sealer;
 use ring::{
@@ -9,6 +9,7 @@ use ring::{
     digest::{SHA256, digest},
     rand::{SecureRandom, SystemRandom},
 };
+use zstd::bulk::Compressor;
 
 use crate::MAX_VALUE_BYTES;
 
@@ -23,13 +24,19 @@ fn encryption_error(_: ring::error::Unspecified) -> io::Error {
 pub(crate) struct Cipher {
     key: LessSafeKey,
     secret: Vec<u8>,
+    /// Creating one costs more than compressing a small value.
+    compressor: RefCell<Compressor<'static>>,
 }
 
 impl Cipher {
     pub fn new(sealer: &Sealer) -> io::Result<Self> {
         let key = UnboundKey::new(&CHACHA20_POLY1305, &sealer.derive_key(b"history index: its value"))
             .map_err(encryption_error)?;
-        Ok(Self { key: LessSafeKey::new(key), secret: sealer.derive_key(b"history index: its masks") })
+        Ok(Self {
+            key: LessSafeKey::new(key),
+            secret: sealer.derive_key(b"history index: its masks"),
+            compressor: RefCell::new(Compressor::new(1)?),
+        })
     }
 
     /// A positive 32-bit number that changes with the master key.
@@ -43,7 +50,8 @@ impl Cipher {
     }
 
     pub fn seal(&self, value: &[u8]) -> io::Result<Vec<u8>> {
-        let (mut sealed, mut nonce) = (zstd::bulk::compress(value, 1)?, [0; NONCE_LEN]);
+        let mut sealed = self.compressor.borrow_mut().compress(value)?;
+        let mut nonce = [0; NONCE_LEN];
         SystemRandom::new().fill(&mut nonce).map_err(encryption_error)?;
         let unique = Nonce::assume_unique_for_key(nonce);
         self.key.seal_in_place_append_tag(unique, Aad::empty(), &mut sealed).map_err(encryption_error)?;

@@ -1,6 +1,6 @@
 //! Tracks the *head* of every key: its metadata, without the value, at the point up to which a part is indexed.
 
-use std::{collections::HashMap, fs::File, io};
+use std::{collections::BTreeMap, fs::File, io};
 
 use cetcd_etcd::keyspace::{ScanControl, visit_revisions};
 use cetcd_wal::messages;
@@ -52,13 +52,14 @@ pub(crate) enum DeletionScope<'a> {
 pub(crate) struct Heads<'a> {
     index: &'a Index,
     set: i64,
-    changed: HashMap<Vec<u8>, Option<Head>>,
+    /// Sorted, so that a flush visits each page of the table once.
+    changed: BTreeMap<Vec<u8>, Option<Head>>,
     growth: i64,
 }
 
 impl<'a> Heads<'a> {
     pub fn new(index: &'a Index, set: i64) -> Self {
-        Self { index, set, changed: HashMap::new(), growth: 0 }
+        Self { index, set, changed: BTreeMap::new(), growth: 0 }
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Head>> {
@@ -113,7 +114,7 @@ impl<'a> Heads<'a> {
         let Index { database, cipher, .. } = self.index;
         let mut replace = database.prepare_cached("REPLACE INTO heads VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)")?;
         let mut delete = database.prepare_cached("DELETE FROM heads WHERE owner = ? AND name = ?")?;
-        for (key, head) in self.changed.drain() {
+        for (key, head) in std::mem::take(&mut self.changed) {
             match head {
                 None => delete.execute((self.set, key))?,
                 Some(Head { version, created, written, lease, was_permanent, size, hash, traits }) => {

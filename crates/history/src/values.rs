@@ -41,8 +41,14 @@ impl Index {
     /// Caches a value. A row's ID is the running total of cached bytes, so eviction needs no sum over the table.
     pub(crate) fn cache_value(&self, timeline: u32, revision: u64, key: i64, value: &[u8]) -> Result<()> {
         let sealed = self.cipher.seal(value)?;
-        let insert = "REPLACE INTO contents VALUES ((SELECT ifnull(max(id), 0) FROM contents) + ?, ?, ?, ?)";
-        let row = (sealed.len() + 64, key, encode_position(timeline, revision, 0), sealed);
+        let position = encode_position(timeline, revision, 0);
+
+        // REPLACE would need a statement journal here. Within a savepoint, each of those walks the whole journal so far.
+        self.database
+            .prepare_cached("DELETE FROM contents WHERE key = ? AND position = ?")?
+            .execute((key, position))?;
+        let insert = "INSERT INTO contents VALUES ((SELECT ifnull(max(id), 0) FROM contents) + ?, ?, ?, ?)";
+        let row = (sealed.len() + 64, key, position, sealed);
         let id = self.database.prepare_cached(insert)?.insert(row)?;
         let mut evict = self.database.prepare_cached("DELETE FROM contents WHERE id < ? - ?")?;
         Ok(evict.execute((id, self.max_bytes / CACHE_SIZE_DIVISOR)).map(drop)?)
