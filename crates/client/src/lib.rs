@@ -132,12 +132,13 @@ impl Client {
         let is_dry_run = parameters.get(DRY_RUN.name) == Some(&Value::Bool(true));
         let is_change = !is_dry_run && info.is_none_or(|info| info.changes);
 
-        let (product, body) = (info.map_or(Product::Cetcd, |info| info.product), Value::Object(parameters).to_string());
-        let result = match self.send(action, product, body.as_bytes()) {
+        let product = info.map_or(Product::Cetcd, |info| info.product);
+        let body = serde_json::to_vec(&parameters).expect("a JSON object can be serialized");
+        let result = match self.send(action, product, &body) {
             // The rate limit resets each second, and a refused request has had no effect.
             Err(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()) => {
                 std::thread::park_timeout(Duration::from_secs(1));
-                self.send(action, product, body.as_bytes())
+                self.send(action, product, &body)
             }
             result => result,
         };
