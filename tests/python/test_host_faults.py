@@ -1,9 +1,13 @@
 """Faults of the host that destroy no data: the status and the alert name them, and nothing advises or starts a recovery."""
 
 import contextlib
+import itertools
 import json
 import socket
+import subprocess
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -134,7 +138,24 @@ def full_disk(host: Host) -> Iterator[None]:
     with pytest.raises(grpc.RpcError):
         for number in range(200):
             host.put(f"kept/large/{number}", "x" * 100_000)
-    yield
+
+    # A member frees some space when it restarts, which could end the outage before its alert is due.
+    def keep_full() -> None:
+        for number in itertools.count():
+            with contextlib.suppress(subprocess.CalledProcessError, grpc.RpcError):
+                leave_free(disk, 0)
+                host.put(f"kept/later/{number}", "x" * 100_000)
+            if is_over.wait(0.2):
+                return
+
+    is_over = threading.Event()
+    with ThreadPoolExecutor(1) as pool:
+        filling = pool.submit(keep_full)
+        try:
+            yield
+        finally:
+            is_over.set()
+        filling.result()
     leave_free(disk, 1 << 30)
 
 
