@@ -22,7 +22,7 @@ async function readViews(page, locale, { id, name, isDeleted }) {
   };
   if (isDeleted) {
     await page.goto(`${ORIGIN}/instances`);
-    await page.locator('.deleted-instances').getByRole('row', { name: id }).getByRole('button').click();
+    await page.locator('.deleted-instances').getByRole('row', { name: id }).getByRole('button').first().click();
   } else {
     await page.goto(`${ORIGIN}/instances/${id}`);
     await read('overview', page.locator('main'));

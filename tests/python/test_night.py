@@ -119,7 +119,8 @@ def failing_backup(server, instance, folder):
     """Makes a backup due and replaces `folder` with a file, so that the backup fails."""
     [policy] = cetcd(server, "backup-policy", "list", instance, "-o", "json")
     assert server.stop() == 0
-    edit(server, f"/policies/{instance}/{policy['Name']}", lambda record: record.update(created_at="2026-01-01T00:00:00Z"))  # due now
+    # The first slot is random, so it may have passed already.
+    edit(server, f"/policies/{instance}/{policy['Name']}", lambda record: record.update(created_at="2026-01-01T00:00:00Z", last_slot=None))
     folder.mkdir(parents=True, exist_ok=True)
     aside = folder.rename(server.data_dir / "aside")
     folder.touch()

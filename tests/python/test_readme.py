@@ -94,6 +94,9 @@ class Shell:
                 self.instance(name)
             elif earlier := self.instances().get(name):
                 cetcd(self.server, "settings", earlier, "--name", f"earlier-{earlier}")
+        if deleted := re.fullmatch(r"cetcd snapshot delete (\S+) --all", line):
+            self.server.request_deletion(self.instance(deleted[1]))
+            until("the instance is deleted", lambda: deleted[1] not in self.instances(), 120)
 
     def task(self):
         """One that can be cancelled: adding two members takes longer than asking for it."""

@@ -76,9 +76,9 @@ class Subject:
         until("the loss is confirmed", lambda: self.api.extension("DescribeEtcdHealth", {"InstanceId": self.id})["DataLost"], 90)
         return self.await_last_upload("failing")
 
-    def delete(self):
+    def delete(self, **options):
         if described(self.api, self.id):
-            self.server.request_deletion(self.id)
+            self.server.request_deletion(self.id, **options)
             wait_until_gone(self.api, self.id)
             self.await_last_upload("disabled")
         return self
@@ -139,7 +139,8 @@ def missing_version(subject):
     link = Path(subject.server.settings["CETCD_ETCD_VERSIONS_DIR"]) / older[-1]
     with subject.stopped():
         link.symlink_to(VERSIONS / older[-1])
-    archive_newer(subject, older[-1]).delete()
+    # A final snapshot would have the write that only the archive must have.
+    archive_newer(subject, older[-1]).delete(SkipBackup=True)
     with subject.stopped():
         link.unlink()
 
