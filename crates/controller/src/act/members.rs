@@ -69,7 +69,9 @@ pub(super) async fn remove(world: &World, subject: &Subject<'_>, ordinal: u32, i
     let peers = subject.observed.membership.as_deref().unwrap_or_default();
     let voters = peers.iter().filter(|peer| !peer.learner).count();
     let has_vote = |member: &&ObservedMember| member.serving().is_some_and(|serving| !serving.learner);
-    let others = subject.observed.members.iter().filter(|other| other.ordinal != ordinal).filter(has_vote).count();
+    // A member whose pod is being deleted may stop at any moment.
+    let stays = |other: &&ObservedMember| other.ordinal != ordinal && !other.is_terminating();
+    let others = subject.observed.members.iter().filter(stays).filter(has_vote).count();
     // A member whose data is gone could not restart if the removal failed, so it keeps running and votes on it.
     let can_return = subject.observed.member(ordinal).is_some_and(|member| member.data.is_present());
     if can_return && others >= quorum(voters) {

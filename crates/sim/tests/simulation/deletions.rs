@@ -63,3 +63,9 @@ fn a_write_lost_to_new_addresses_is_caught() {
 fn overlooking_a_terminating_pod_is_caught() {
     assert!(is_caught(Bug::OverlooksTerminatingPods, "is started in a terminating pod"));
 }
+
+/// The seed removes a learner while the pod of one of two voters is terminating.
+#[test]
+fn removal_does_not_count_on_a_terminating_voter() {
+    assert_eq!(deletions::run(8_101_423, None, &mut Counts::default()), Ok(()));
+}
