@@ -452,6 +452,15 @@ impl Host {
         }
     }
 
+    /// Stops a member for the controller. As in the real runtime, that is no crash, however briefly the member ran.
+    pub fn stop_on_request(&mut self, instance: &InstanceId, ordinal: u32, now: i64) {
+        self.quiet_until = 0;
+        if let Some(member) = self.members.get_mut(&(instance.clone(), ordinal)).filter(|member| member.is_running()) {
+            member.exit_process(now, self.set_by);
+            member.process = ProcessState::Exited { at: now + self.set_by, quick_exits: 0 };
+        }
+    }
+
     /// Applies all events that are due at `now`.
     pub fn apply_due_events(&mut self, now: i64) {
         if now < self.quiet_until {

@@ -124,7 +124,7 @@ impl Members for SimMembers {
             }
             let now = state.now;
             if state.flaw != PlantedFlaw::IgnoresStop {
-                state.host.stop_process(instance, ordinal, now);
+                state.host.stop_on_request(instance, ordinal, now);
             }
             Ok(())
         };
