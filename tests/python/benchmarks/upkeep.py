@@ -2,13 +2,16 @@
 
 import argparse
 import json
+import os
 import random
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
 from support.changes import window_in
 from support.figures import _markdown
@@ -44,12 +47,23 @@ def file_sizes(cluster: PlainCluster) -> list[int]:
     return [(cluster.folder / f"node-{number}/member/snap/db").stat().st_size for number in cluster.processes]
 
 
-def fragment(cluster: PlainCluster) -> None:
-    """Leaves more than half of each database free, which is above cetcd's threshold."""
+def save_fragmented(site: Site, megabytes: int, snapshot: Path) -> None:
+    """Saves a database of which more than half is free, which is above cetcd's threshold. A snapshot keeps the free pages."""
+    with site.sample:
+        cluster = site.plain_cluster()
+        cluster.create(1)
+        etcd = cluster.etcd()
+        write_megabytes(etcd, "/live/", megabytes, LIVE_VALUE_BYTES)
+        write_megabytes(etcd, "/garbage/", max(file_sizes(cluster)) * 13 // 10_000_000, GARBAGE_VALUE_BYTES)
+        etcd.ctl("del", "--prefix", "/garbage/")
+        etcd.ctl("compact", "--physical", etcd.revision())
+        etcd.ctl("snapshot", "save", snapshot)
+
+
+def start_fragmented(site: Site, snapshot: Path) -> PlainCluster:
+    cluster = site.plain_cluster()
+    cluster.restore(snapshot)
     etcd = cluster.etcd()
-    write_megabytes(etcd, "/garbage/", max(file_sizes(cluster)) * 13 // 10_000_000, GARBAGE_VALUE_BYTES)
-    etcd.ctl("del", "--prefix", "/garbage/")
-    etcd.ctl("compact", "--physical", etcd.revision())
 
     def is_mostly_free() -> bool:
         # etcd counts the free pages when it commits.
@@ -58,6 +72,9 @@ def fragment(cluster: PlainCluster) -> None:
         return all(2 * member["dbSizeInUse"] < member["dbSize"] for member in members)
 
     until("the databases are mostly free", is_mostly_free, 300, 1)
+    # Otherwise the kernel would write the restored files during the round.
+    os.sync()
+    return cluster
 
 
 def while_writing(cluster: PlainCluster, defragment: Callable[[Callable[[], bool]], object]) -> Round:
@@ -82,12 +99,10 @@ def while_writing(cluster: PlainCluster, defragment: Callable[[Callable[[], bool
 
 
 def by_hand(cluster: PlainCluster) -> Round:
-    fragment(cluster)
     return while_writing(cluster, lambda _: cluster.etcd().ctl("defrag", "--cluster"))
 
 
 def by_cetcd(site: Site, cluster: PlainCluster) -> Round:
-    """Each round attaches the cluster anew, because an instance gets one attempt in each window."""
     name = site.name("attached")
     site.cetcd("attach", name, "--endpoints", ",".join(cluster.urls), *cluster.pki.flags(), "--no-archive")
     (instance,) = site.instances()
@@ -106,7 +121,7 @@ def by_cetcd(site: Site, cluster: PlainCluster) -> Round:
         until("cetcd has defragmented every member", is_done, PATIENCE, 1)
 
     until("the first snapshot is tested", is_backed_up, PATIENCE, 1)
-    fragment(cluster)
+    os.sync()
     seen = while_writing(cluster, consent_and_wait)
     site.server.delete_everything()
     return seen
@@ -136,16 +151,21 @@ def main(arguments: list[str]) -> None:
     ours, theirs = [], []
     with Site(options.etcd, {}) as site:
         site.start()
-        site.enter_context(site.sample)
-        cluster = site.plain_cluster()
-        cluster.create(3)
-        write_megabytes(cluster.etcd(), "/live/", options.megabytes, LIVE_VALUE_BYTES)
+        snapshot = Path(site.enter_context(tempfile.TemporaryDirectory(prefix="cetcd-bench-"))) / "fragmented.db"
+        save_fragmented(site, options.megabytes, snapshot)
+
+        def measure(defragment: Callable[[PlainCluster], Round]) -> Round:
+            with site.sample:
+                cluster = start_fragmented(site, snapshot)
+                seen = defragment(cluster)
+                keys = cluster.etcd().json("get", "--prefix", "/live/", "--limit=1")["count"]
+            assert keys == options.megabytes * 1_000_000 // LIVE_VALUE_BYTES, f"{keys} keys are left"
+            return seen
+
         for round_number in range(1, options.rounds + 1):
-            ours.append(by_cetcd(site, cluster))
-            theirs.append(by_hand(cluster))
+            ours.append(measure(lambda cluster: by_cetcd(site, cluster)))
+            theirs.append(measure(by_hand))
             print(f"round {round_number}: cetcd {ours[-1]}, by hand {theirs[-1]}", file=sys.stderr)
-        keys = cluster.etcd().json("get", "--prefix", "/live/", "--limit=1")["count"]
-        assert keys == options.megabytes * 1_000_000 // LIVE_VALUE_BYTES, f"{keys} keys are left"
     publish(table(ours, theirs, options.megabytes), options)
 
 
