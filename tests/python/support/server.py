@@ -301,9 +301,19 @@ class Server:
     def delete_everything(self):
         """Deletes every instance, then every Prometheus, through the API and waits until none is listed."""
         raw = self.raw()
+
+        def read(action, params, region):
+            """The test may have used up the rate limit."""
+            def admitted():
+                answer = raw.call(action, params, region=region)
+                return None if (answer.code or "").startswith("RequestLimitExceeded") else answer
+            response = until(f"{action} is admitted", admitted, 10).response
+            assert "Error" not in response, response
+            return response
+
         for region in sorted(self.regions):
             def listed(region=region):
-                return raw.call("DescribeEtcdInstances", {"Limit": 50}, region=region).response["Etcds"]
+                return read("DescribeEtcdInstances", {"Limit": 50}, region)["Etcds"]
             for etcd in listed():
                 self.request_deletion(etcd["InstanceId"], region, DiscardData=True)
             try:
@@ -312,7 +322,7 @@ class Server:
                 raise AssertionError(f"{left}: {self.log_tail()}") from None
 
             def watching(region=region):
-                found = raw.call("DescribeEtcdPrometheus", {}, region=region).response["Prometheus"]
+                found = read("DescribeEtcdPrometheus", {}, region)["Prometheus"]
                 return [one["PrometheusId"] for one in found if not one["External"]]
             for prometheus in watching():
                 raw.call("DeleteEtcdPrometheus", {"PrometheusId": prometheus}, region=region)
