@@ -24,7 +24,7 @@ use crate::{
 const MAX_LAG_SECONDS: i64 = 90;
 /// The lag at which an archive counts as failing if it also reports an error.
 const MAX_LAG_WITH_ERROR_SECONDS: i64 = 5;
-/// The longest lag that a planned stop of all members leaves. A defragmentation may take longer than any restart.
+/// The largest archive lag that a planned stop of all members can explain. The longest such stop is a defragmentation.
 const MAX_PLANNED_LAG_SECONDS: i64 = Defragmenting::MAX_DURATION.as_secs() + MAX_LAG_SECONDS;
 /// How long a gap raises a warning. The time is limited because a gap cannot be repaired.
 const GAP_WARNING_DURATION: SignedDuration = SignedDuration::from_hours(24);

@@ -24,7 +24,7 @@ fn encryption_error(_: ring::error::Unspecified) -> io::Error {
 pub(crate) struct Cipher {
     key: LessSafeKey,
     secret: Vec<u8>,
-    /// Creating one costs more than compressing a small value.
+    /// Reused for all values, because creating a compressor costs more than compressing a small value.
     compressor: RefCell<Compressor<'static>>,
 }
 

@@ -452,7 +452,7 @@ impl Host {
         }
     }
 
-    /// Stops a member for the controller. As in the real runtime, that is no crash, however briefly the member ran.
+    /// Stops a member at the controller's request. As in the real runtime, such a stop never counts as a crash.
     pub fn stop_on_request(&mut self, instance: &InstanceId, ordinal: u32, now: i64) {
         self.quiet_until = 0;
         if let Some(member) = self.members.get_mut(&(instance.clone(), ordinal)).filter(|member| member.is_running()) {

@@ -64,7 +64,7 @@ fn overlooking_a_terminating_pod_is_caught() {
     assert!(is_caught(Bug::OverlooksTerminatingPods, "is started in a terminating pod"));
 }
 
-/// The seed removes a learner while the pod of one of two voters is terminating.
+/// With this seed, the controller removes a member while a voter's pod is terminating.
 #[test]
 fn removal_does_not_count_on_a_terminating_voter() {
     assert_eq!(deletions::run(8_101_423, None, &mut Counts::default()), Ok(()));
