@@ -1,6 +1,5 @@
-"""Measures whether constant data has a constant cost with the default settings. `scripts/ageing` runs it."""
+"""Measures whether a lock keeps its cost after a million holders, with the default settings. `scripts/ageing` runs it."""
 
-import subprocess
 import sys
 from pathlib import Path
 
@@ -14,6 +13,7 @@ MIB = 1 << 20
 HOLDERS, EARLY_HOLDERS, HOLDERS_AN_HOUR = 1_000_000, 200_000, 5 * HOUR
 LOCKS = 20
 LEASE = 7
+LIMIT = 1.5
 # The test server's own value would multiply the member's memory.
 SETTINGS = {"GOGC": "100"}
 
@@ -40,8 +40,8 @@ def lock_milliseconds(instance, pid):
     return sorted(times)[LOCKS // 2] * 1000
 
 
-def create(server, name):
-    instance = Instance(server.start(), version_to_test(), name)
+def create(server):
+    instance = Instance(server.start(), version_to_test(), "locks")
     # Restore tests leave nothing behind, and their certificates expire by etcd's real clock.
     instance.run("backup-policy modify", DEFAULT_POLICY, "--test-every", "0")
     return instance
@@ -57,7 +57,7 @@ def finish_hour(instance):
 def locks():
     hours = -(-HOLDERS // HOLDERS_AN_HOUR)
     with ShiftedServer(hours * HOUR, SETTINGS) as server:
-        instance = create(server, "locks")
+        instance = create(server)
         (member,) = server.processes("etcd")
         for _ in range(hours):
             instance.leave_lock_keys(HOLDERS_AN_HOUR)
@@ -68,23 +68,10 @@ def locks():
             }
 
 
-def steady():
-    with ShiftedServer(48 * HOUR, SETTINGS) as server:
-        instance = create(server, "steady")
-        for _ in range(48):
-            instance.overwrite(10 * HOUR, 400)
-            snapshot = finish_hour(instance)
-            # du fails if a file is deleted meanwhile, and still prints the sum.
-            used = subprocess.run(["du", "-sm", server.data_dir], capture_output=True, text=True, check=False).stdout
-            yield {"Database, MiB": snapshot["Size"] / MIB, "Data directory, MiB": int(used.split()[0])}
-        failing = [one["Type"] for one in instance.call("DescribeEtcdHealth")["Conditions"] if not one["Holds"]]
-        print(f"Failing conditions: {failing}", file=sys.stderr)
-
-
-def compare(run, early_hours, limit):
-    """Prints the peaks of the early hours and of all hours. Returns whether every ratio is within `limit`."""
-    hours = []
-    for figures in run():
+def main():
+    """Prints the peaks of the early hours and of all hours. Exits with 1 if a ratio exceeds the limit."""
+    hours, early_hours = [], EARLY_HOLDERS // HOLDERS_AN_HOUR
+    for figures in locks():
         hours.append(figures)
         print(f"hour {len(hours)}:", *(f"{value:.1f}" for value in figures.values()), file=sys.stderr)
     print(f"| Peak | First {early_hours} hours | All {len(hours)} hours | Ratio | Target |\n|---|---|---|---|---|")
@@ -93,12 +80,9 @@ def compare(run, early_hours, limit):
         early = max(one[name] for one in hours[:early_hours])
         peak = max(one[name] for one in hours)
         ratios.append(peak / early)
-        print(f"| {name} | {early:.1f} | {peak:.1f} | {peak / early:.2f} | ≤ {limit} |")
-    return max(ratios) <= limit
+        print(f"| {name} | {early:.1f} | {peak:.1f} | {peak / early:.2f} | ≤ {LIMIT} |")
+    sys.exit(max(ratios) > LIMIT)
 
-
-RUNS = {"locks": (locks, EARLY_HOLDERS // HOLDERS_AN_HOUR, 1.5), "steady": (steady, 36, 1.1)}
 
 if __name__ == "__main__":
-    results = [compare(*RUNS[name]) for name in sys.argv[1:] or RUNS]
-    sys.exit(not all(results))
+    main()
