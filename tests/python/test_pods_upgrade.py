@@ -135,8 +135,8 @@ def issue(instance, user, folder):
 
 
 def is_admitted(certificates):
-    """Whether a new connection can read."""
-    with Client(etcd.status("orders")["endpoint"], certificates) as client:
+    """Whether a new connection to `single` can read."""
+    with Client(etcd.status("single")["endpoint"], certificates) as client:
         return client.answers(5)
 
 
@@ -146,17 +146,15 @@ def awaits_refresh(instance):
 
 
 def revoke_before_the_refresh(instance, serial, leaked, kept):
-    """The members still run under the last release's agent."""
-    until("the members wait for the maintenance window", lambda: awaits_refresh(instance), 120, 2)
+    """The member still runs under the last release's agent. Three members would be restarted to end open watches."""
+    until("the member waits for the maintenance window", lambda: awaits_refresh(instance), 120, 2)
     until("the certificate works", lambda: is_admitted(leaked), 60, 1)
 
-    # A refusal fails at once. On a busy machine, the response may come before the members have the new list.
+    # A refusal fails at once. On a busy machine, the response may come before the member has the new list.
     until("it is revoked", lambda: call("RevokeEtcdCertificate", InstanceId=instance, SerialNumber=serial)["State"] == "revoked", 120, 2)
 
-    # The Service chooses a member for each connection.
-    for _ in range(12):
-        assert not is_admitted(leaked)
-        until("the other certificate works", lambda: is_admitted(kept), 60, 1)
+    assert not is_admitted(leaked)
+    until("the other certificate works", lambda: is_admitted(kept), 60, 1)
     assert awaits_refresh(instance)
 
 
@@ -180,8 +178,8 @@ def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
     assert images(instance, "initContainers") == [FORMER_IMAGE] * 3
     secret = etcd.secret("orders-connection")
     certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
-    serial, leaked = issue(instance, "leaked", tmp_path)
-    _, kept = issue(instance, "kept", tmp_path)
+    serial, leaked = issue(single, "leaked", tmp_path)
+    _, kept = issue(single, "kept", tmp_path)
 
     before = {each: running(each) for each in (instance, single)}
     assert [len(pids) for _, pids in before.values()] == [3, 1]
@@ -195,7 +193,7 @@ def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
             image = service.get("deployment", "cetcd")["spec"]["template"]["spec"]["containers"][0]["image"]
             assert image != FORMER_IMAGE
             wait_until_settled()
-            revoke_before_the_refresh(instance, serial, leaked, kept)
+            revoke_before_the_refresh(single, serial, leaked, kept)
             for each in (instance, single):
                 # The task ends only when the new control plane has nothing left to do for the instance.
                 cetcd("settings", each, "--custom-ips", "192.0.2.1")
