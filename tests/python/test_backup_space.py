@@ -18,7 +18,7 @@ def shop(version):
     with server_with_mount("2g", make=lambda settings: ShiftedServer(24 * HOUR, settings)) as (server, disk):
         shop = Instance(server, version, "shop")
         shop.run("backup-policy modify", DEFAULT_POLICY, "--keep", "30", "--test-every", "0")
-        shop.overwrite(100, 200_000, batch=1)
+        shop.overwrite(100, 200_000)
         shop.client.put("/config", "good")
         leave_free(disk, 450 * MB)
         yield shop

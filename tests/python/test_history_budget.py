@@ -28,7 +28,7 @@ def costly(server, version, name="shop"):
     instance.run("backup-policy delete", DEFAULT_POLICY)
     assert instance.client.put("/config", "first") == 2
     instance.client.put("/config", "second")
-    instance.overwrite(400, 200_000, keys=2, batch=1)
+    instance.overwrite(400, 200_000, keys=2)
     instance.observed()
     return instance
 
@@ -53,7 +53,7 @@ def test_old_history_is_compacted_and_stays_in_the_named_snapshot(server, versio
     assert shop.has(2), "no backup has it"
 
     recent = shop.client.put("/recent", "")
-    shop.overwrite(200, 200_000, keys=2, batch=1)
+    shop.overwrite(200, 200_000, keys=2)
     let_pass(shop, 120)
     shop.run("snapshot create", "kept")
     until("the compaction is reported", lambda: "The snapshot kept has them" in shop.run("events"), 180)
@@ -75,7 +75,7 @@ def test_undo_of_a_compacted_deletion_leads_to_its_snapshot(server, version):
     for key, value in wanted.items():
         shop.client.put(key, value)
     shop.run("kv del", "/app/", "--prefix", "--yes")
-    shop.overwrite(400, 200_000, keys=2, batch=1)
+    shop.overwrite(400, 200_000, keys=2)
     shop.observed()
     let_pass(shop, 2 * HOUR)
     shop.run("snapshot create", "kept")
@@ -114,7 +114,7 @@ def test_archive_alone_lets_the_budget_compact(server, version):
     archive.enable(server, shop.id)
     first = shop.client.put("/config", "first")
     shop.client.delete("/config")
-    shop.overwrite(400, 200_000, keys=2, batch=1)
+    shop.overwrite(400, 200_000, keys=2)
     archive.archived(server, shop.id, shop.client.status()["revision"])
     shop.observed()
     server.clock.add_uptime(HOUR // 4)

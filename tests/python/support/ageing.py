@@ -51,10 +51,10 @@ class Instance:
             for call in calls:
                 call.result()
 
-    def overwrite(self, writes, size, keys=700, batch=10):
+    def overwrite(self, writes, size, keys=700):
         """Overwrites `keys` keys in turn, with values that do not compress."""
-        batches = (itertools.islice(self._numbers, batch) for _ in range(writes // batch))
-        self.transact(b"".join(put(f"/steady/{number % keys}", os.urandom(size)) for number in numbers) for numbers in batches)
+        numbers = itertools.islice(self._numbers, writes)
+        self.transact(put(f"/steady/{number % keys}", os.urandom(size)) for number in numbers)
 
     def leave_lock_keys(self, holders):
         """Creates and deletes one key for each holder of the lock `/lock`, a hundred at a time."""
