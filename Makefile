@@ -76,7 +76,7 @@ scale:  ## measure a service with 1,000 and 10,000 instances of simulated member
 bench-compose:  ## compare the Compose service with a plain etcd container (needs root)
 	@scripts/bench-compose
 
-ageing:  ## measure an instance with the default settings after a million locks
+ageing:  ## measure the cost of a lock after a million clients have held it
 	@scripts/ageing
 
 recovery:  ## time recoveries and planned changes against their targets, and update docs/recovery-times.md

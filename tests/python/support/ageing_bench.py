@@ -1,4 +1,4 @@
-"""Measures whether a lock keeps its cost after a million holders, with the default settings. `scripts/ageing` runs it."""
+"""Measures whether a lock keeps its cost after a million clients have held it. `scripts/ageing` runs it."""
 
 import sys
 from pathlib import Path
