@@ -250,6 +250,18 @@ put_figures() {
     mv -- "$new" "$1"
 }
 
+# need_measured_binary: exports CETCD_BIN as an absolute path. If it is unset, the release binary is built.
+need_measured_binary() {
+    if [ -z "${CETCD_BIN:-}" ]; then
+        need_cargo
+        (cd -- "$root" && build_release release)
+        CETCD_BIN=${CARGO_TARGET_DIR:-$root/target}/release/cetcd
+    fi
+    [ -f "$CETCD_BIN" ] && [ -x "$CETCD_BIN" ] || die "$CETCD_BIN is not a program." 'Pass the path of a cetcd binary.'
+    CETCD_BIN=$(realpath -s -- "$CETCD_BIN")
+    export CETCD_BIN
+}
+
 # python_benchmark NAME [OPTION...]: runs tests/python/benchmarks/NAME.py. A run of the release build with the default data
 # replaces the table NAME in bench/README.md.
 python_benchmark() {
@@ -264,15 +276,9 @@ python_benchmark() {
     local command=(env "PYTHONPATH=$root/tests/python" GRPC_VERBOSITY=NONE "$python" -B -m "benchmarks.$name")
     [ -z "$help" ] || exec "${command[@]}" --help
 
-    if [ -z "${CETCD_BIN:-}" ]; then
-        need_cargo
-        (cd -- "$root" && build_release)
-        CETCD_BIN=$release
-    fi
-    [ -f "$CETCD_BIN" ] && [ -x "$CETCD_BIN" ] || die "$CETCD_BIN is not a program." 'Pass the path of a cetcd binary.'
-    CETCD_BIN=$(realpath -s -- "$CETCD_BIN")
+    need_measured_binary
     etcd=$(recommended_etcd)
-    export CETCD_BIN CETCD_TEST_ETCD_VERSION=${etcd##*/}
+    export CETCD_TEST_ETCD_VERSION=${etcd##*/}
     case $* in '' | --full) ;; *) exec "${command[@]}" "$@" ;; esac
     [ "$CETCD_BIN" -ef "$release" ] || exec "${command[@]}" "$@"
 
