@@ -54,11 +54,15 @@ def test_deletion_is_reported_and_a_restore_is_not(receiver: Receiver, version: 
         await_count(server, instance, 600)
         cetcd(server, "snapshot", "restore", instance, "small", "--replace")
         cetcd(server, "archive", "enable", instance)
-        await_count(server, instance, 200)
+        # The detection ignores a round that began during the restore. The round that reads the second count began later.
+        with Client(etcd["Endpoint"], certificates) as client:
+            for added in (10, 20):
+                fill(client, "/after/", added)
+                await_count(server, instance, 200 + added)
 
         etcdctl(version, etcd["Endpoint"], certificates, "del", "--prefix", "/app/0001")
         (event,) = until("the event is recorded", lambda: drops(server, instance), 60)
-        assert re.search("from 20[01] to 10[01]", event["Reason"])
+        assert re.search("from 220 to 120", event["Reason"])
         command = re.findall(r"`cetcd (history .*)`", event["Reason"])[0]
         until("the command lists the deletion", lambda: "deleted 100 keys in /app/" in cetcd(server, *command.split()))
         writes = cetcd(server, *command.split(), "--values", "-n", "200")
