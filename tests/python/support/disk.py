@@ -11,6 +11,7 @@ import time
 import pytest
 
 from .server import Server
+from .waiting import RESTORE_TEST_TIMEOUT, until
 
 CLONE_NEWNS = 0x20000
 SLOW = 0.03  # seconds for a few bytes
@@ -71,4 +72,6 @@ def server_with_mount(size, path="", settings=None, required=True, make=Server):
 
 def leave_free(folder, free):
     """Resizes a file system from `mount` so that `free` bytes are left."""
+    # A running restore test would free more when it ends.
+    until("no restore test uses the disk", lambda: not any(folder.rglob("drill-*")), RESTORE_TEST_TIMEOUT)
     subprocess.run(["mount", "-o", f"remount,size={shutil.disk_usage(folder).used + free}", folder], check=True)
