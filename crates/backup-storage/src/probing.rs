@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use cetcd_archive::record::ArchiveRecord;
 use cetcd_core::{
-    Clock,
+    Clock, InstanceId,
     recorded::backup::{CopyFailure, PossibleClone, Shortage, StorageFailure, StorageHealth, buckets_in_use},
 };
 use cetcd_driver::{Driver, NextRun, Task};
@@ -44,6 +45,9 @@ pub enum CopyOutcome {
     Failed(String),
 }
 
+/// Adds the archivers' newest reports to an archive's record.
+type AddReports = dyn Fn(&InstanceId, &mut ArchiveRecord) + Send + Sync;
+
 /// The leader's storage probe.
 #[derive(Clone)]
 pub struct StorageProbe {
@@ -58,6 +62,8 @@ pub struct StorageProbe {
     /// The outcome of the last upload of the store. A storage can accept the probe and still refuse the store, for
     /// example because of its prefix or its size.
     pub store_copy: watch::Receiver<CopyOutcome>,
+    /// Completes an archive's size, because its stored record can lack the uploads since the last listing.
+    pub add_reports: Arc<AddReports>,
 }
 
 struct ProbeTask {
@@ -74,7 +80,7 @@ struct ProbeTask {
 impl ProbeTask {
     /// Forecasts the space in the backup folder. The last result stays while the folder cannot be measured.
     async fn forecast_shortage(&self, health: &StorageHealth) -> Option<Shortage> {
-        let StorageProbe { backups, view, clock, .. } = &self.probe;
+        let StorageProbe { backups, view, clock, add_reports, .. } = &self.probe;
         if !backups.is_folder() {
             return None;
         }
@@ -88,7 +94,8 @@ impl ProbeTask {
         for instance in instances {
             demand.add_instance(&instance.spec, &view.policies_of(&instance.id), &view.snapshots_of(&instance.id));
             if instance.spec.meta.archive_days.is_some() {
-                let Ok(archive) = backups.archive_record(&instance.id).await else { return known };
+                let Ok(mut archive) = backups.archive_record(&instance.id).await else { return known };
+                add_reports(&instance.id, &mut archive);
                 demand.add_archive(&instance.spec, archive.at_base.0, archive.stored_bytes());
             }
         }

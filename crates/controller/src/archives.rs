@@ -148,7 +148,8 @@ impl Archives {
         self.parts.view.instance(id).map(|found| found.value.spec.hosting.pod_placement().is_some())
     }
 
-    fn add_reports(&self, id: &InstanceId, record: &mut ArchiveRecord) {
+    /// Adds the archivers' newest reports. Only the leader has them.
+    pub fn add_reports(&self, id: &InstanceId, record: &mut ArchiveRecord) {
         if let (Some(current), Some(shipped)) = (&record.current, lock(&self.reports).get(id))
             && current.timeline == shipped.timeline
         {

@@ -86,7 +86,7 @@ impl Parts {
         let archives =
             archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
         archives.register_metrics(registry);
-        let probe = storage_probe(base, &backups, copies);
+        let probe = storage_probe(base, &backups, &archives, copies);
         let imports = build_imports(base, &backups, &world.leadership)?;
         let histories = build_histories(base, &world, &backups, &archives, stop);
         let container = add_instance_checks(base, &monitor, &archives, &histories);
@@ -296,14 +296,21 @@ fn build_imports(
     Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
 }
 
-fn storage_probe(base: &SharedDependencies, backups: &Arc<StoredBackups>, copies: &Copies) -> StorageProbe {
+fn storage_probe(
+    base: &SharedDependencies,
+    backups: &Arc<StoredBackups>,
+    archives: &Arc<Archives>,
+    copies: &Copies,
+) -> StorageProbe {
     let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
+    let archives = Arc::clone(archives);
     StorageProbe {
         backups: Arc::clone(backups),
         store: base.leader_store(),
         view,
         clock,
         store_copy: copies.subscribe_to_outcome(),
+        add_reports: Arc::new(move |id, record| archives.add_reports(id, record)),
     }
 }
 
