@@ -133,7 +133,7 @@ def test_scheduled_snapshots_leave_a_small_disk_to_the_archive(version):
             shop.client.put(f"/key/{number}", os.urandom(200_000).hex())
 
         for hour in range(10):
-            assert shop.next_snapshot(HOUR)["State"] == "done"
+            assert shop.next_snapshot()["State"] == "done"
             revision = shop.client.put(f"/later/{hour}", os.urandom(400_000).hex())
             until("the write is archived", lambda goal=revision: shop.call("DescribeEtcdArchive")["LatestRevision"] >= goal, 60)
             assert shutil.disk_usage(disk).free > 200 * MB

@@ -37,18 +37,18 @@ def assert_restores(shop):
 
 
 def test_default_policy_thins_and_a_restore_still_fits(shop):
-    shop.next_snapshot(HOUR)
+    shop.next_snapshot()
     oldest = stored(shop)[0]
     warning = until("the first snapshot causes a warning", lambda: shop.problem("BackupSpaceLeft"), 60)
     assert "deleted snapshots early" not in warning["Reason"]
 
-    taken = [shop.next_snapshot(HOUR) for _ in range(10)]
+    taken = [shop.next_snapshot() for _ in range(10)]
     assert {one["State"] for one in taken} == {"done"}
     kept = stored(shop)
     assert (kept[0], kept[-1]) == (oldest, taken[-1]["Name"]) and 3 <= len(kept) <= 7
     assert "deleted snapshots early" in shop.problem("BackupSpaceLeft")["Reason"]
     assert_restores(shop)
-    assert shop.next_snapshot(HOUR)["State"] == "done"
+    assert shop.next_snapshot()["State"] == "done"
 
     leave_free(shop.server.data_dir, 2000 * MB)
     shop.server.clock.advance(2 * HOUR)
@@ -60,7 +60,7 @@ def test_other_policy_keeps_its_snapshots_and_room_for_a_restore(shop):
     shop.run("backup-policy delete", DEFAULT_POLICY)
     shop.run("backup-policy create", "own", "--test-every", "0")
     taken = []
-    while (last := shop.next_snapshot(HOUR, "own"))["State"] == "done":
+    while (last := shop.next_snapshot("own"))["State"] == "done":
         taken.append(last["Name"])
     assert "for this snapshot and a restore" in last["FailedMsg"]
     assert len(taken) >= 5 and set(taken) <= set(stored(shop))

@@ -25,12 +25,13 @@ def restored_keys(shop, snapshot, prefix):
 
 
 def test_empty_snapshots_do_not_replace_the_last_full_one(shop):
-    shop.run("backup-policy modify", DEFAULT_POLICY, "--keep", "2", "--test-every", "0")
+    # A daily snapshot would be one more if the test crosses midnight.
+    shop.run("backup-policy modify", DEFAULT_POLICY, "--keep", "2", "--keep-daily", "0", "--test-every", "0")
     put_many(shop.client, "/orders/", 2000)
-    full = shop.next_snapshot(HOUR)["Name"]
+    full = shop.next_snapshot()["Name"]
 
     shop.run("kv del", "--prefix", "/orders/", "--yes")
-    empty = [shop.next_snapshot(HOUR)["Name"] for _ in range(3)]
+    empty = [shop.next_snapshot()["Name"] for _ in range(3)]
     until("retention has run", lambda: empty[0] not in [one["Name"] for one in shop.snapshots()], 60)
 
     assert [one["Name"] for one in shop.snapshots()] == [full, *empty[1:]]

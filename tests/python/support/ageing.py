@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+from datetime import datetime
 
 from .etcd import Client, _field, etcdctl
 from .life import DEFAULT_POLICY, credentials_of
@@ -73,16 +74,18 @@ class Instance:
     def snapshots(self):
         return sorted(self.call("DescribeEtcdBackups", {"Limit": 100})["Backups"], key=lambda one: one["Name"])
 
-    def next_snapshot(self, seconds, policy=DEFAULT_POLICY):
-        """Lets an interval pass. Returns the policy's snapshot once it is stored or has failed twice."""
-        before = max((one["Name"] for one in self.snapshots() if one["Policy"] == policy), default="")
+    def next_snapshot(self, policy=DEFAULT_POLICY):
+        """Lets time pass until the policy's next run. Returns its snapshot once it is stored or has failed twice.
+
+        The run after it is then a whole interval away, so real time starts no other during the test."""
         self.observed()
         caught_up(self.server, self.id, "comparison", wake=True)
-        self.server.clock.advance(seconds)
+        (slot,) = (datetime.fromisoformat(one["NextSlot"]) for one in self.json("backup-policy list") if one["Name"] == policy)
+        self.server.clock.advance_to(slot)
         self.wake()
 
         def finished():
-            new = [one for one in self.snapshots() if one["Policy"] == policy and one["Name"] > before]
+            new = [one for one in self.snapshots() if one["Name"] == f"{policy}-{slot:%Y%m%dT%H%M%SZ}"]
             stored = [one for one in new if one["State"] == "done"]
             failed = [one for one in new if one["State"] in ("pending", "failed") and one["Attempts"] > 1]
             return next(iter(stored + failed), None)

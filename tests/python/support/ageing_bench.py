@@ -48,7 +48,7 @@ def create(server):
 
 
 def finish_hour(instance):
-    snapshot = instance.next_snapshot(HOUR)
+    snapshot = instance.next_snapshot()
     assert snapshot["State"] == "done", snapshot
     instance.observed()
     return snapshot

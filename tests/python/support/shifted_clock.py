@@ -5,9 +5,11 @@ every timeout would fire. Timers therefore keep their real length.
 """
 
 import ctypes
+import math
 import mmap
 import struct
 import subprocess
+import time
 from pathlib import Path
 
 from .command import cetcd
@@ -36,6 +38,10 @@ class ShiftedClock:
         """Lets time pass: the wall clock and the uptime move together."""
         self.passed += seconds
         self.set_forward(seconds)
+
+    def advance_to(self, moment):
+        """Lets time pass until `moment`, unless it has passed."""
+        self.advance(max(0, math.ceil(moment.timestamp() - time.time() + self.behind)))
 
     def add_uptime(self, seconds):
         self.passed += seconds
