@@ -130,7 +130,9 @@ impl Policy {
     /// The latest slot up to `now`, or `None` before the first.
     pub fn latest_slot(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let first = self.first_slot(instance, born);
-        let passed = now.as_second() - first.as_second();
+        // Only whole seconds count. A slot after `now` would be due again as soon as it had begun.
+        let is_partial = now.subsec_nanosecond() < first.subsec_nanosecond();
+        let passed = now.as_second() - first.as_second() - i64::from(is_partial);
         // A creation in the future means that the clock was ahead. The slots then extend backwards from it.
         let made_ahead = self.created_at.unwrap_or(born) > now;
         (passed >= 0 || made_ahead).then(|| add_seconds(first, passed.div_euclid(self.interval()) * self.interval()))
@@ -180,6 +182,22 @@ mod tests {
         assert_eq!(policy.latest_slot(&id, at(0), at(first + 1799)), Some(at(first + 1200)));
         assert_eq!(policy.next_slot(&id, at(0), at(first - 1)), at(first));
         assert_eq!(policy.next_slot(&id, at(0), at(first)), at(first + 600));
+    }
+
+    #[test]
+    fn a_slot_runs_once_and_not_earlier_in_its_second() {
+        let (mut policy, id) = (policy("p", 600, 3), id("etcd-abcd1234"));
+        let millis = SignedDuration::from_millis;
+        let born = at(0) + millis(700);
+        policy.created_at = Some(born);
+        let first = policy.first_slot(&id, born);
+        for slot in [first, add_seconds(first, 600)] {
+            assert_eq!(policy.due_slot(&id, born, slot - millis(500)), None);
+            assert_eq!(policy.next_slot(&id, born, slot - millis(500)), slot);
+            assert_eq!(policy.due_slot(&id, born, slot), Some(slot));
+            policy.last_slot = Some(slot);
+            assert_eq!(policy.due_slot(&id, born, slot + millis(500)), None);
+        }
     }
 
     #[test]
