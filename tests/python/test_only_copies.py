@@ -25,7 +25,7 @@ def restored_keys(shop, snapshot, prefix):
 
 
 def test_empty_snapshots_do_not_replace_the_last_full_one(shop):
-    # A daily snapshot would be one more if the test crosses midnight.
+    # Daily retention would keep an extra snapshot if the clock passes midnight during the test.
     shop.run("backup-policy modify", DEFAULT_POLICY, "--keep", "2", "--keep-daily", "0", "--test-every", "0")
     put_many(shop.client, "/orders/", 2000)
     full = shop.next_snapshot()["Name"]

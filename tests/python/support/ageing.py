@@ -77,7 +77,7 @@ class Instance:
     def next_snapshot(self, policy=DEFAULT_POLICY):
         """Lets time pass until the policy's next run. Returns its snapshot once it is stored or has failed twice.
 
-        The run after it is then a whole interval away, so real time starts no other during the test."""
+        The following run is then a whole interval away, so it cannot start before the test asks for it."""
         self.observed()
         caught_up(self.server, self.id, "comparison", wake=True)
         (slot,) = (datetime.fromisoformat(one["NextSlot"]) for one in self.json("backup-policy list") if one["Name"] == policy)

@@ -130,7 +130,8 @@ impl Policy {
     /// The latest slot up to `now`, or `None` before the first.
     pub fn latest_slot(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let first = self.first_slot(instance, born);
-        // Only whole seconds count. A slot after `now` would be due again as soon as it had begun.
+        // Round the elapsed seconds down, so that the result is never later than `now`. `due_slot` takes a run that is
+        // recorded for a future time as a sign of a wrong clock, and would start another backup.
         let is_partial = now.subsec_nanosecond() < first.subsec_nanosecond();
         let passed = now.as_second() - first.as_second() - i64::from(is_partial);
         // A creation in the future means that the clock was ahead. The slots then extend backwards from it.
