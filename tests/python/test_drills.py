@@ -1,15 +1,18 @@
 """Drills: lives with disasters, in which the owner follows only cetcd's advice. `make drill` runs more seeds."""
 
+import json
 import os
+import re
+import subprocess
 
 import pytest
+from drill.actions import LEFT_OUT, SENT_AT_THE_START, SENT_BY
 from drill.advice import remedies
-from drill.changes import Changes
-from drill.disasters import Disasters
-from drill.model import Model
-from drill.plan import SETUPS, Plan
-from drill.run import run
-from support.server import needs_own_members
+from drill.model import Access, Model, View
+from drill.plan import PAIRS, SETUPS, Plan, name_of
+from drill.reports import resolved_alerts
+from drill.run import STEP_CLASSES, run
+from support.server import BINARY, ROOT, needs_own_members
 
 pytestmark = [needs_own_members, pytest.mark.timeout(1500)]
 
@@ -23,7 +26,7 @@ FAULTS = {
     "database_behind_its_log": "hosted 1: write outdate-database",
     "read_only_bucket": "hosted 1 archive s3: write lose-host:read-only",
     "empty_segment": "hosted 1 archive: write damage-segment:empty lose-members",
-    "unmounted_storage": "hosted 1 archive: write storage-outage write lose-host",
+    "unmounted_storage": "hosted 1 archive: write storage:away write all-clear write lose-host",
     "clone_with_its_own_storage": "hosted 1 archive: write back-up image boot-copy:own-url",
     "older_image_beside_the_host": "hosted 1: image write back-up boot-copy",
     "clone_beside_the_host": "hosted 1 archive: write image boot-copy power-cut lose-host",
@@ -33,7 +36,13 @@ FAULTS = {
     "copied_volume": "hosted 1 archive: write back-up copy-files write discard-copies lose-host",
     "reverted_twice": "hosted 1: image write back-up revert-host write write write back-up revert-host write back-up lose-members",
     "image_from_before_a_restore": "hosted 1: write image back-up delete-keys roll-back write back-up outdate-host",
+    "deletion_during_a_restore": "hosted 1 archive: grant back-up dismiss grant cross:restore:delete:restore_etcd",
+    "import_across_a_restore": "hosted 1 archive: import-keys back-up cross:import:restore:2",
+    "undo_of_a_cut_import": "hosted 1 archive: import-keys:service-killed",
+    "password_changed_with_etcdctl": "hosted 1 password: write change-password back-up",
+    "member_that_never_starts": "hosted 3: block-member",
 }
+STEPS = {name.replace("_", "-") for actor in STEP_CLASSES for name in vars(actor) if not name.startswith("_")}
 
 
 def chosen_plans():
@@ -61,12 +70,25 @@ def test_known_fault_stays_fixed(name, tmp_path, version):
     run(Plan.parse(FAULTS[name]), name, tmp_path, version)
 
 
-def test_seeds_reach_every_kind_and_step_and_can_be_repeated():
-    plans = [Plan.of_seed(seed) for seed in range(1000)]
-    assert len({(plan.kind, plan.size, plan.archive) for plan in plans[: len(SETUPS)]}) == 12
-    used = {step.rstrip("&").partition(":")[0].replace("-", "_") for plan in plans for step in plan.steps}
-    assert used == {name for name in (*vars(Changes), *vars(Disasters)) if not name.startswith("_")}
+def test_seeds_reach_every_kind_step_and_crossing_and_can_be_repeated():
+    plans = [Plan.of_seed(seed) for seed in range(4000)]
+    steps = {step for plan in plans for step in plan.steps}
+    assert len({(plan.kind, plan.size, "archive" in plan.options) for plan in plans[: len(SETUPS)]}) == 12
+    assert set(map(name_of, steps)) == STEPS
+    assert steps >= {f"cross:{first}:{second}" for first, second in PAIRS}
     assert [Plan.parse(str(plan)) for plan in plans] == plans
+
+
+def test_each_changing_action_is_drilled_simulated_or_excused():
+    schema = json.loads(subprocess.run([BINARY, "api", "schema"], capture_output=True, check=True).stdout)
+    changing = {name for name, action in schema["x-actions"].items() if action["x-changes"]}
+    sources = "".join(file.read_text() for file in (ROOT / "crates/sim/src").rglob("*.rs"))
+    simulated = changing & set(re.findall(r"\b(\w+)Request\b", sources))
+    covered = SENT_BY.keys() | SENT_AT_THE_START | simulated
+
+    assert changing - covered == LEFT_OUT.keys(), "add a step, or list the action with its reason in drill/actions.py"
+    assert covered <= changing
+    assert set(SENT_BY.values()) <= STEPS
 
 
 def test_model_refuses_older_rejected_and_invented_data():
@@ -76,10 +98,53 @@ def test_model_refuses_older_rejected_and_invented_data():
         if value != "unsaved":
             model.now.copies.add(f"backup-{revision}")
     model.return_to(model.history[-2])
-    assert not model.acceptable({"key": "saved"})
+    assert not model.acceptable(View({"key": "saved"}, 9))
     model.members_have(None)
-    accepted = [value for value in ("old", "saved", "unsaved", "rejected", "invented") if model.acceptable({"key": value})]
+    accepted = [value for value in ("old", "saved", "unsaved", "rejected", "invented") if model.acceptable(View({"key": value}, 9))]
     assert accepted == ["saved", "unsaved"]
+
+
+def test_model_excuses_only_writes_that_no_copy_has():
+    model = Model()
+    model.acknowledge(1, 2)
+    model.mark().copies.add("backup")
+    model.acknowledge(2, 3)
+    model.mark()
+
+    def accepted():
+        return [writes for writes in ([], [1], [2], [1, 2]) if model.acceptable(View({}, 9, dict.fromkeys(writes, 2), last_write=2))]
+
+    assert accepted() == [[1, 2]]
+    model.members_have(None)
+    assert accepted() == [[1], [1, 2]]
+
+
+def test_deleted_user_may_return_only_in_a_copy_that_names_it():
+    model = Model()
+    model.access = Access(users=frozenset({"dismissed"}))
+    backup = model.mark()
+    model.access = Access(users=frozenset({"hired"}), deleted_users=frozenset({"dismissed"}))
+    newest = model.mark()
+    view = View({}, 9, users=frozenset({"dismissed"}))
+
+    assert model.user_objections(backup, view, {"dismissed"}) == []
+    assert model.user_objections(backup, view, set()) == ["the deleted user dismissed is back"]
+    assert model.user_objections(newest, view, {"dismissed"}) == ["the user hired is missing", "the deleted user dismissed is back"]
+
+
+@pytest.mark.parametrize(
+    ("notifications", "resolved"),
+    [
+        ("firing:warning resolved:warning firing:warning", {"Alert"}),
+        ("firing:warning firing:critical resolved:warning", set()),
+        ("firing:warning resolved:warning firing:critical", set()),
+        ("resolved:warning firing:warning", set()),
+    ],
+)
+def test_change_of_severity_is_no_resolution(notifications, resolved):
+    parts = [one.split(":") for one in notifications.split()]
+    alerts = [{"status": status, "labels": {"alertname": "Alert", "condition": "Quorum", "severity": level}} for status, level in parts]
+    assert resolved_alerts(alerts) == resolved
 
 
 def test_only_complete_remedies_are_followed():

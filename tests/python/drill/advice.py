@@ -4,7 +4,7 @@ import re
 import shlex
 
 COMMAND = re.compile(r"`(?:sudo )?cetcd ([^`]+)`|(?:Next: |\$ |^ +)cetcd ([^`\n(]+)", re.MULTILINE)
-REMEDY = re.compile(r"(snapshot )?restore |import |recover |accept-loss |snapshot create |migrate finish .*--force|store recover")
+REMEDY = re.compile(r"(snapshot )?restore |import |recover |accept-loss |snapshot create |migrate finish .*--force|store recover|auth password ")
 
 
 def remedies(text, instance, name, data_dir):
@@ -26,3 +26,9 @@ def new_name(command):
 
 def replaces_data(command):
     return "restore" in command[:2] or command[0] == "import" or (command[0] == "recover" and "--yes" in command)
+
+
+def printed_undo(text):
+    """The words of the last undo in the text, or None."""
+    found = re.findall(r"cetcd (undo [^`\n]+)", text)
+    return tuple(shlex.split(found[-1])) if found else None

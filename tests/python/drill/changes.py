@@ -1,18 +1,25 @@
-"""The owner's steps. Each public method is a step, with `-` in place of `_`."""
+"""The owner's steps for the data and the cluster. Each public method is a step, with `-` in place of `_`."""
 
 import json
 
+from support.server import installed, version_to_test
 from support.waiting import until
 
-from .owner import LAST_WRITE, PREFIX, TIMEOUT
+from .commands import TIMEOUT
+from .model import ARCHIVE, LAST_WRITE, PREFIX, outside
+from .session import can_read, with_lease
 from .site import PATIENCE
+
+LEASED = f"{PREFIX}leased/"
+# The line after the one of the tests' default version.
+NEXT_LINE = "v3.6"
 
 
 class Changes:
-    def __init__(self, owner, chance, version):
+    def __init__(self, owner, chance):
         self.owner, self.site, self.model = owner, owner.site, owner.model
-        self._chance, self._version = chance, version
-        self._before_deletion = self.imaged = self.rehearsed = None
+        self._chance = chance
+        self._before_deletion = self._backup_before_deletion = self.imaged = self.rehearsed = None
         self.is_hibernated = False
 
     def write(self, archived=True):
@@ -25,66 +32,137 @@ class Changes:
         if archived:
             self.owner.await_archive()
 
-    def delete_keys(self):
-        self._before_deletion = self.model.now
+    def lease(self):
+        """Writes two keys with a new lease."""
+        lease = next(self.owner.numbers)
         with self.owner.client() as client:
-            for key in sorted(self.model.now.keys)[::-2][:5]:
-                self.model.advance({name: value for name, value in self.model.now.keys.items() if name != key}, client.delete(key, 30))
+            added = [f"{LEASED}{lease}/{name}" for name in "ab"]
+            client.grant(lease)
+            client.put_leased(added, lease)
+            self.model.advance(self.model.now.keys | dict.fromkeys(added, with_lease("", lease)), client.read(PREFIX)[0])
+
+            value = f"value-{next(self.owner.numbers)}"
+            self.site.run("kv", "put", self.owner.id, LAST_WRITE, value)
+            self.model.advance(self.model.now.keys | {LAST_WRITE: value}, client.read(PREFIX)[0])
         self.owner.await_archive()
 
-    def back_up(self, *flags):
-        self.owner.back_up(*flags)
+    def end_lease(self):
+        """Revokes the oldest lease, which takes its keys along."""
+        lease = min(leased_by(key) for key in self.model.now.keys if key.startswith(LEASED))
+        self.site.ask("RevokeEtcdLease", InstanceId=self.owner.id, Lease=f"{lease:x}")
+        self.model.advance(outside(self.model.now.keys, f"{LEASED}{lease}/"), self.owner.await_view().revision)
+        self.write()
+
+    def delete_keys(self):
+        self._before_deletion, self._backup_before_deletion = self.model.mark(), self.owner.last_backup
+        with self.owner.client() as client:
+            for key in sorted(key for key in self.model.now.keys if key.count("/") == 1)[::-2][:3]:
+                self.site.run("kv", "del", self.owner.id, key, "--yes")
+                self.model.advance({name: value for name, value in self.model.now.keys.items() if name != key}, client.read(key)[0])
+        self.owner.await_archive()
+
+    def back_up(self, wait=True):
+        self.owner.back_up(wait)
 
     def undo(self):
         """Undoes the last `delete-keys`."""
         # After a rollback, several timelines have the revision.
-        self.site.run("undo", self.owner.id, f"--prefix={PREFIX}", f"--to={self._before_deletion.revision}", "--timeline=current", "--yes")
+        command = ("undo", self.owner.id, f"--prefix={PREFIX}", f"--to={self._before_deletion.revision}", "--timeline=current")
+        self.owner.commands.preview(*command, "--dry-run")
+        if self.site.run(*command, "--yes", check=not self.site.is_obstructed).returncode:
+            self.site.remove_obstacles()
+            self.owner.await_archive()
+            self.site.run(*command, "--yes")
         with self.owner.client() as client:
             self.model.advance(self._before_deletion.keys, client.read(PREFIX)[0])
         self.owner.await_archive()
 
-    def roll_back(self, wait=TIMEOUT):
-        """Restores the snapshot that was taken just before the last `delete-keys`."""
-        self._restore(max(name for name in self._before_deletion.copies if name.startswith("backup-")), wait)
+    def roll_back(self, wait=True):
+        """Restores the last snapshot from before the last `delete-keys`."""
+        self._restore(*self._backup_before_deletion, wait)
 
     def rewind(self):
-        """Restores the same moment from the archive."""
-        self._restore(f"--revision={self._before_deletion.revision}", TIMEOUT)
+        """Restores the moment before the last `delete-keys` from the archive."""
+        self._restore(f"--revision={self._before_deletion.revision}", self._before_deletion, wait=True)
 
-    def _restore(self, *flags):
-        self.site.run("snapshot", "restore", self.owner.id, *flags, "--replace")
-        self.model.return_to(self._before_deletion)
+    def _restore(self, source, moment, wait):
+        self.owner.commands.change("snapshot", "restore", self.owner.id, source, "--replace", wait=wait)
+        self.model.return_to(moment)
+        if not wait:
+            self.model.members_have(self.model.now)
 
-    def resize(self, wait=TIMEOUT):
+    def copy(self):
+        """Restores the present data into a second instance, compares it, and deletes it."""
+        owner, name, moment = self.owner, f"copy-{next(self.owner.numbers)}", self.model.mark()
+        self.site.remove_obstacles()
+        command = ("snapshot", "restore", owner.id, "--at=latest", f"--new={name}", "--size=1", "--no-archive")
+        owner.commands.preview(*command, "--dry-run")
+        self.site.run(*command, TIMEOUT)
+
+        instance = owner.id_of(name)
+        address = owner.root_address(instance)
+        with owner.client(address) as client:
+            view = client.view(max(moment.writes))
+        assert self.model.acceptable(view), f"the copy has the wrong data: {self.model.objection(view)}"
+        for text in self.model.user_objections(moment, view, set()):
+            self.site.object(f"in the copy, {text}")
+        if self.model.access.is_on and can_read(owner.outsider_address(instance, address), LAST_WRITE):
+            self.site.object("the copy serves without authentication")
+        self.site.run("delete", instance, TIMEOUT)
+        self.site.run("snapshot", "delete", instance, "--all", "--yes")
+
+    def renew_archive(self):
+        """Turns the archive off, deletes it, and starts a new one."""
+        for verb in ("disable", "delete", "enable"):
+            self.owner.commands.change("archive", verb, self.owner.id)
+        for moment in self.model.seen:
+            moment.copies.discard(ARCHIVE)
+        self.owner.await_archive()
+
+    def import_snapshot(self):
+        """Moves an attached cluster to a new instance, as the guide says: stop the clients, save a snapshot, and import it."""
+        owner, name = self.owner, f"imported-{next(self.owner.numbers)}"
+        owner.clients.move_to(None)
+        file = self.site.folder / f"{name}.db"
+        self.site.source.etcdctl("snapshot", "save", str(file))
+        command = ("import", str(file), f"--new={name}", f"--size={owner.size}", f"--version={self.site.source.version}")
+        owner.commands.preview(*command, "--dry-run")
+        done = self.site.run(*command, TIMEOUT)
+        owner.replace_instance(owner.id_of(name), done.text)
+
+    def resize(self, wait=True):
         self.owner.size = 1 if self.owner.size == 3 else 3
-        self.site.run("resize", self.owner.id, str(self.owner.size), wait)
+        self.owner.commands.change("resize", self.owner.id, str(self.owner.size), wait=wait)
 
-    def upgrade(self, wait=TIMEOUT):
-        self.site.run("upgrade", self.owner.id, self._version, wait)
+    def upgrade(self, wait=True):
+        version = next_version(self.owner)
+        self.owner.commands.change("upgrade", self.owner.id, version, wait=wait)
+        assert not wait or self.owner.described()["Version"] == version, f"the upgrade succeeded, but the version is not {version}"
 
     def hibernate(self):
-        self.site.run("hibernate", self.owner.id, TIMEOUT)
-        self.model.now.copies.add("the final backup")
+        moment = self.model.mark()
+        self.owner.commands.change("hibernate", self.owner.id)
+        moment.copies.add("the final backup")
         self.is_hibernated = True
 
-    def wake(self, wait=TIMEOUT):
-        self.site.run("wake", self.owner.id, wait)
+    def wake(self, wait=True):
+        self.owner.commands.change("wake", self.owner.id, wait=wait)
         self.is_hibernated = False
 
-    def finish(self, wait=TIMEOUT):
-        self.site.run("migrate", "finish", self.owner.id, wait)
+    def finish(self, wait=True):
+        # The drill's own watch is open at the source.
+        self.owner.commands.change("migrate", "finish", self.owner.id, "--ignore-clients", wait=wait)
         self.owner.use_hosted(self.owner.id)
 
     def abort(self):
-        self.site.run("migrate", "abort", self.owner.id, TIMEOUT)
+        self.owner.commands.change("migrate", "abort", self.owner.id)
         self.owner.kind = "attached"
         until("the instance is external again", self.owner.is_idle, PATIENCE, 1)
 
     def image(self):
         """Copies the disks of the host and of the source."""
-        self.owner.await_members()
+        self.imaged = self.owner.await_members()
         self.site.take_image(self.owner.id, self.model.history)
-        self.imaged = self.model.now
 
     def rehearse(self):
         """A rehearsal must pass on sound storage, and may pass only with the newest data in the bucket."""
@@ -94,10 +172,24 @@ class Changes:
         done = site.run("store", "rehearse", self.owner.id, *flags, check=not self.owner.has_damaged_object, CETCD_DATA_DIR=elsewhere)
         if done.returncode:
             return
+
         (line,) = json.loads(done.stdout)
-        served = [one.keys for one in model.seen if (one.revision, len(one.keys)) == (line["Revision"], line["Keys"])]
-        assert served, "the rehearsal passed with data that never existed"
-        model.members_have(None)
-        assert any(map(model.acceptable, served)), f"the rehearsal passed with the wrong data: {model.objection(served[-1])}"
-        model.members_have(model.now)
-        self.rehearsed = line["Revision"]
+        revision, newest = line["Revision"], model.newest_copy()
+        writes = {number for number, written in self.owner.await_view().writes.items() if written <= revision}
+        counts = {len(one.keys) + len(writes) for one in model.history[model.history.index(newest) :]}
+        assert line["Keys"] in counts and writes >= newest.writes, f"the rehearsal passed with the wrong data: expected {newest} or later"
+        self.rehearsed = revision
+
+
+def next_version(owner):
+    """An old version is followed by the tests' default, and that by the next minor version."""
+    present, default = owner.described()["Version"], version_to_test()
+    return default if _number(present) < _number(default) else max(present, installed(NEXT_LINE), key=_number)
+
+
+def leased_by(key):
+    return int(key.removeprefix(LEASED).partition("/")[0])
+
+
+def _number(version):
+    return tuple(map(int, version.removeprefix("v").split(".")))

@@ -4,22 +4,27 @@ import contextlib
 import os
 import re
 import shutil
+import socket
+import sys
 import time
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from support.archive import last_revision, segment_with
 from support.clones import moving
 from support.members import member_processes
 from support.waiting import until
 
+from .commands import TIMEOUT
+from .conditions import lasting_cause
 from .copies import run_copy, run_in_place
-from .model import ARCHIVE
-from .owner import PREFIX, TIMEOUT
-from .site import PATIENCE, copy
+from .model import ARCHIVE, PREFIX
+from .site import PATIENCE, SLOW_START_SECONDS, copy
 
 # The docs promise that a change reaches the store's copies "within seconds".
 COPY_SECONDS = 5
-OUTAGE_SECONDS = 4
+# Long enough for several attempts to start a member.
+BLOCKED_SECONDS = 10 * SLOW_START_SECONDS
 RAFT_SNAPSHOT_ENTRIES = 1000
 
 
@@ -37,7 +42,7 @@ class Disasters:
 
     def _await_restart(self):
         """The advice during an outage is for members that cannot come back, so the owner waits for those that can."""
-        until("the cluster serves again", lambda: self.owner.read()[1], PATIENCE, 1)
+        until("the cluster serves again", self.owner.read, PATIENCE, 1)
         if self.owner.kind == "migrating":
             until("the migration is ready again", self.owner.is_idle, PATIENCE, 1)
 
@@ -58,15 +63,16 @@ class Disasters:
                 return
             self._lose_data()
             if self.changes.is_hibernated:
-                self.changes.wake("--no-wait")
+                self.changes.wake(wait=False)
             command = ("snapshot", "restore", "--all")
             self.owner.dry_run(*command)
+            last_write = self.owner.clients.writer.attempted - 1
             if not self.site.run(*command, "--yes", TIMEOUT, check=False).returncode:
-                self.owner.check_result(command)
+                self.owner.check_result(command, last_write)
 
     def _replace_host(self):
-        shutil.rmtree(self.site.folder / "old-host", ignore_errors=True)
-        shutil.move(self._server.data_dir, self.site.folder / "old-host")
+        shutil.rmtree(self._server.home / "old-host", ignore_errors=True)
+        shutil.move(self._server.data_dir, self._server.home / "old-host")
         self._server.data_dir.mkdir(0o700)
         shutil.copy(self.site.key, self._server.data_dir)
         attempt = self.site.run("store", "recover", check=not self.site.has_other_writers)
@@ -87,7 +93,7 @@ class Disasters:
         self.site.power_off()
         self._server.settings["CETCD_BACKUP_MACHINE"] = f"machine-{next(self.owner.numbers)}"
         if how == "files":
-            original = self._server.data_dir.rename(self.site.folder / self._machine)
+            original = self._server.data_dir.rename(self._server.home / self._machine)
             copy(original, self._server.data_dir)
         self.site.has_other_writers = True
         self.site.power_on()
@@ -101,7 +107,7 @@ class Disasters:
 
     def move_with_overlap(self, when=None):
         """The old members take writes after their files were copied. With `late`, only once the new service has left them."""
-        bucket, copied = self.site.bucket, self.model.now
+        bucket, copied = self.site.bucket, self.model.mark()
         known = bucket.names("_clones")
 
         def write_on_old_host():
@@ -133,17 +139,20 @@ class Disasters:
             self._await_report()
 
         command = ("restore", self.owner.id, "--at", "latest", "--replace", "--skip-backup")
+        last_write = self.owner.clients.writer.attempted - 1
         attempt = self.site.run(*command, TIMEOUT, check=False)
         if attempt.returncode:
             assert "store claim --all" in attempt.text, "dead end: the refusal does not name the claim"
         else:
-            self.owner.check_result(command)
+            self.owner.check_result(command, last_write)
         self.site.run("store", "claim", "--all")
 
     def copy_files(self):
         """Runs a copy of the data directory at the same path while production is off, as with a container's volume."""
         self.site.power_off()
-        run_in_place(self.owner)
+        # The copy has production's address, but not its clients.
+        with self.owner.clients.stopped():
+            run_in_place(self.owner)
         self.site.power_on()
         self._await_restart()
 
@@ -156,7 +165,8 @@ class Disasters:
     def _lose_data(self):
         self.model.members_have(None)
         if self.changes.rehearsed:
-            self.owner.promises["the rehearsal"] = self.changes.rehearsed
+            # The writer has continued since.
+            self.owner.promises["the rehearsal"] = range(self.changes.rehearsed, sys.maxsize)
 
     @contextlib.contextmanager
     def _credentials(self, storage):
@@ -173,6 +183,7 @@ class Disasters:
 
     def old_host_returns(self):
         """The owner replaces the host and uses the new one, and then keeps the old one instead."""
+        self.model.mark()
         history = list(self.model.history)
         self.lose_host()
         self.owner.settle()
@@ -181,10 +192,12 @@ class Disasters:
         self._server.stop()
         self.site.power_off()
         shutil.rmtree(self._server.data_dir)
-        shutil.move(self.site.folder / "old-host", self._server.data_dir)
+        shutil.move(self._server.home / "old-host", self._server.data_dir)
         self.model.history = history
-        self.model.members_have(self.model.now)
+        self.model.return_to(self.model.now)
         self.site.power_on()
+        self.owner.clients.watcher.restart()
+        self.owner.clients.writer.await_write()
         self.changes.write(archived=False)
         self._server.stop()
         self.site.run("store", "recover", "--keep-current")
@@ -200,8 +213,11 @@ class Disasters:
 
     def _prefer(self, image, keeps_store):
         is_superseded = image.incarnation != self.site.incarnation()
+        if keeps_store:
+            self.model.access = image.history[-1].access
         self._boot(image, keeps_store)
         self.model.history = list(image.history)
+        self.owner.give_up_access_since(image.history[-1])
         # To keep a superseded store is to abandon the later data, so there may be no loss left to report.
         # If there is one, the owner must see it to accept it. The report follows the question in the storage.
         if keeps_store and is_superseded:
@@ -235,7 +251,10 @@ class Disasters:
             assert commands, "dead end: the service does not start, and suggests no command"
             self.site.run(*commands[0])
             self.site.power_on()
+        self.owner.use_hosted(self.owner.id)
         if keeps_store:
+            # The owner knows that the host went back, and cetcd may not.
+            self.owner.clients.watcher.restart()
             self.owner.size = len(self.site.member_directories(self.owner.id))
         # The members of an image from before a restore form a cluster, but the endpoint does not lead to it.
         until("the members have a leader", lambda: self.owner.has_leader() or self.owner.reports_loss(), PATIENCE, 1)
@@ -249,20 +268,7 @@ class Disasters:
     # ---- hosted members ----
 
     def _crash(self, *changes):
-        """Kills one member for each change, and applies the change to its data directory before cetcd notices."""
-
-        def victims():
-            return [one for one in member_processes(self._server, self.owner.id).values() if Path(one.flag("data-dir")) in chosen]
-
-        with self.site.frozen():
-            directories = self.site.member_directories(self.owner.id)
-            self._chance.shuffle(directories)
-            chosen = dict(zip(directories, changes, strict=False))
-            for member in victims():
-                member.kill()
-            until("the members have exited", lambda: not victims())
-            for directory, change in chosen.items():
-                change(directory)
+        crash(self.owner, self._chance, *changes)
 
     def _crash_all(self, change):
         self._crash(change, change, change)
@@ -272,12 +278,31 @@ class Disasters:
         self._await_restart()
 
     def lose_quorum(self, survivor=None):
-        self.owner.await_members()
+        flushed = self.owner.await_members()
         if survivor == "outdated":
             self._crash(shutil.rmtree, shutil.rmtree, self.site.outdate)
             self.model.members_have(self.changes.imaged)
         else:
             self._crash(shutil.rmtree, shutil.rmtree)
+            self.model.members_have(flushed)
+
+    def block_member(self):
+        """Another program takes the peer port of a member, whose starts are slow."""
+        member = self._chance.choice(sorted(member_processes(self._server, self.owner.id).items()))[1]
+        peer = urlsplit(member.flag("listen-peer-urls").split(",")[0])
+        self.site.slow_starts.touch()
+
+        with socket.socket() as intruder, lasting_cause(self.owner, "Reconciled", "MembersHealthy", "Quorum") as alerts:
+            intruder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            member.kill()
+            until("the member has exited", lambda: member not in self._server.processes("etcd"))
+            intruder.bind((peer.hostname, peer.port))
+            intruder.listen()
+            until("an alert reports the failing starts", lambda: alerts.has_fired("Reconciled"), PATIENCE, 1)
+            time.sleep(BLOCKED_SECONDS)
+
+        self.site.slow_starts.unlink()
+        self._await_restart()
 
     def lose_members(self, storage=None):
         with self._credentials(storage):
@@ -315,8 +340,9 @@ class Disasters:
             for file in data.glob("member/wal/*.wal"):
                 os.truncate(file, 0)
 
-        self.owner.await_members()
+        flushed = self.owner.await_members()
         self._crash_all(empty_the_wal)
+        self.model.members_have(flushed)
 
     def accept_loss(self, scope=None):
         """The members return to the image, and the owner prefers that data. With `host`, the store is recovered first."""
@@ -331,6 +357,7 @@ class Disasters:
             self.outdate_source()
             self.owner.attach(self.owner.id, "--update", "--accept-new-cluster")
             until("the loss is accepted", lambda: not self.owner.reports_loss(), PATIENCE, 1)
+        self.owner.give_up_access_since(self.changes.imaged)
         self.model.return_to(self.changes.imaged)
 
     def _await_report(self):
@@ -338,17 +365,18 @@ class Disasters:
 
     def delete_instance(self):
         """Deletes a hosted instance or detaches an attached one, and then wants its data back."""
-        self.site.run("delete", self.owner.id, TIMEOUT)
-        self._lose_data()
-        commands = self.owner.remedies(self.site.run("list", "--deleted").text)
-        commands = [one for one in commands if self.owner.id in one] or commands
-        assert commands and self.owner.follow(commands[0]), "dead end: `cetcd list --deleted` suggests nothing that works"
+        self.owner.commands.change("delete", self.owner.id)
+        # A deletion saves every write. A detached cluster still has them, but its owner chooses the backups.
+        if self.owner.kind != "hosted":
+            self._lose_data()
+        self.site.remove_obstacles()
+        self.owner.restore_deleted()
 
     # ---- the source ----
 
     def wipe_source(self, then=None):
         """The source comes back empty. An attached one is written to and backed up before the owner reacts."""
-        self.owner.await_members()
+        self.model.members_have(self.owner.await_members())
         self.site.restart_source(shutil.rmtree)
         if self.owner.kind == "attached":
             self._lose_data()
@@ -365,7 +393,7 @@ class Disasters:
 
     def lose_source(self, hosted=None):
         """With `outdated`, the hosted members of a migration had fallen behind."""
-        self.owner.await_members()
+        self.model.members_have(self.owner.await_members())
         self.site.stop_source()
         if self.owner.kind == "attached":
             self._lose_data()
@@ -382,17 +410,12 @@ class Disasters:
 
     # ---- backup storage ----
 
-    def storage_outage(self):
-        with self.site.bucket.away(self.site.frozen):
-            self.changes.write(archived=False)
-            time.sleep(OUTAGE_SECONDS)
-        self.owner.await_archive()
-
     def damage_snapshot(self, how=None):
         """Takes a snapshot, and damages it."""
         folder = f"{self.owner.id}/data"
         before = self.site.bucket.names(folder)
-        self.model.now.copies.remove(self.owner.back_up())
+        name, moment = self.owner.back_up()
+        moment.copies.remove(name)
         self._damage(max(self.site.bucket.names(folder) - before), how)
 
     def damage_segment(self, how=None):
@@ -401,8 +424,9 @@ class Disasters:
         before = self.site.bucket.names(folder)
         self.changes.write()
         self.changes.write()
-        self._damage(segment_with(self.site.bucket.names(folder) - before, intact.revision + 1), how)
-        for moment in self.model.history[self.model.history.index(intact) + 1 :]:
+        later = self.model.history[self.model.history.index(intact) + 1 :]
+        self._damage(segment_with(self.site.bucket.names(folder) - before, later[0].revision), how)
+        for moment in later:
             moment.copies.discard(ARCHIVE)
 
     def _damage(self, name, how):
@@ -414,3 +438,20 @@ class Disasters:
             self.site.bucket.remove(name)
         else:
             self.site.bucket.change(name, edits[how])
+
+
+def crash(owner, chance, *changes):
+    """Kills one member for each change, and applies the change to its data directory before cetcd notices."""
+
+    def victims():
+        return [one for one in member_processes(owner.site.server, owner.id).values() if Path(one.flag("data-dir")) in chosen]
+
+    with owner.site.frozen():
+        directories = owner.site.member_directories(owner.id)
+        chance.shuffle(directories)
+        chosen = dict(zip(directories, changes, strict=False))
+        for member in victims():
+            member.kill()
+        until("the members have exited", lambda: not victims())
+        for directory, change in chosen.items():
+            change(directory)

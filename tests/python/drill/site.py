@@ -12,10 +12,14 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
 from support.clones import SAME_MACHINE, reboot
 from support.command import environment_of
+from support.disk import mount
 from support.minio import Minio
-from support.server import BINARY, free_port
+from support.receiver import Receiver
+from support.server import BINARY, VERSIONS, free_port, installed_versions
+from support.shifted_clock import DAY, ShiftedClock
 from support.sites import host
 from support.source import Source
 from support.waiting import RESTORE_TEST_TIMEOUT, until
@@ -24,13 +28,17 @@ from .buckets import S3, Directory
 
 SETTINGS = {
     **SAME_MACHINE,
-    "CETCD_BACKUP_ARCHIVE_INTERVAL_MS": "250",
+    "CETCD_ALERTS_AFTER_SECONDS": "2",
     "CETCD_MONITOR_INTERVAL_SECONDS": "300",
     "CETCD_MAINTENANCE_WINDOW": "",
     "CETCD_ETCD_DOWNLOAD": "false",
 }
 # Seconds. This only guards against hangs.
 PATIENCE = 150
+DISK_SIZE = "8G"
+# etcd keeps the real time, and refuses certificates from its future. So a drill with a wrong clock runs in the past.
+CLOCK_BEHIND = 30 * DAY
+SLOW_START_SECONDS = 3
 
 
 def copy(original, target):
@@ -54,12 +62,32 @@ class Image:
 
 
 class Site:
-    def __init__(self, ends, folder, s3, transcript):
+    def __init__(self, ends, folder, plan, transcript):
         """`ends` is an ExitStack, which stops everything."""
         self.ends, self.folder, self._transcript = ends, folder, transcript
-        self._began, self._outputs = time.monotonic(), {}
-        self.bucket = S3(ends.enter_context(Minio())) if s3 else Directory(folder / "bucket")
-        self.server = ends.enter_context(host({**SETTINGS, **self.bucket.settings}))
+        self._began, self._gists = time.monotonic(), {}
+        # The faults that do not stop the drill. They fail it at its end.
+        self.objections = []
+        # What the owner's commands have printed, apart from polls.
+        self.outputs = []
+        # The variables that the owner has exported.
+        self.variables = {}
+        self._obstacles = None
+
+        self.bucket = S3(ends.enter_context(Minio())) if "s3" in plan.options else Directory(folder / "bucket")
+        self.receiver = ends.enter_context(Receiver())
+        webhook = {"CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{self.receiver.port}/"}
+        afterwards = ends.enter_context(contextlib.ExitStack())
+        self.server = ends.enter_context(host({**SETTINGS, **self.bucket.settings, **webhook}))
+        self.clock = ShiftedClock(folder, CLOCK_BEHIND) if plan.has("clock") else None
+        if self.clock:
+            self.server.settings |= self.clock.environment
+        if plan.has("disk"):
+            self._mount_disk(afterwards)
+        self.slow_starts = folder / "slow-starts"
+        if plan.has("block-member"):
+            self._wrap_etcd()
+
         self.source = None
         self.images = []
         # Whether a recovery may have to ask which service was production.
@@ -67,27 +95,78 @@ class Site:
         self.power_on()
         self.key = shutil.copy(self.server.data_dir / "master.key", folder)
 
+    def _mount_disk(self, afterwards):
+        home = self.server.home
+        config = self.server.config.read_text()
+        if not mount(home, DISK_SIZE):
+            pytest.skip("mounting a disk that can be filled takes root")
+        afterwards.callback(shutil.rmtree, home, ignore_errors=True)
+        afterwards.callback(subprocess.run, ["umount", "--lazy", home], check=True)
+        self.server.config.write_text(config)
+
+    def _wrap_etcd(self):
+        """Makes each start of a member slow while the file `slow_starts` exists."""
+        versions = self.folder / "versions"
+        delay = f'[ "$1" != --version ] && [ -e {self.slow_starts} ] && sleep {SLOW_START_SECONDS}'
+        for version in installed_versions():
+            shutil.copytree(VERSIONS / version, versions / version, copy_function=lambda source, link: Path(link).symlink_to(source))
+            etcd = versions / version / "etcd"
+            etcd.unlink()
+            etcd.write_text(f'#!/bin/sh\n{delay}\nexec {VERSIONS / version / "etcd"} "$@"\n')
+            etcd.chmod(0o755)
+        self.server.settings["CETCD_ETCD_VERSIONS_DIR"] = str(versions)
+
+    @property
+    def is_obstructed(self):
+        """Whether a small disk or absent storage is in the way, so that cetcd may refuse a change or wait."""
+        return self._obstacles is not None
+
+    def obstruct(self):
+        """Returns the ExitStack that `remove_obstacles` closes."""
+        self._obstacles = self._obstacles or contextlib.ExitStack()
+        return self._obstacles
+
+    def remove_obstacles(self):
+        if self.is_obstructed:
+            self.note("The owner frees the disk, or brings the storage back.")
+            obstacles, self._obstacles = self._obstacles, None
+            obstacles.close()
+
+    def object(self, text):
+        if text not in self.objections:
+            self.objections.append(text)
+            self.note(f"OBJECTION: {text}")
+
     def note(self, text):
         line = f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - self._began:4.0f}s {text}".rstrip()
         print(line)
         print(line, file=self._transcript, flush=True)
 
+    def environment(self, **variables):
+        return environment_of(self.server, **(self.server.settings | self.variables | variables))
+
     def run(self, *words, check=True, polled=False, **variables):
         """Runs cetcd. The result's `text` has both streams. A polled command is recorded only if its output has changed."""
-        environment = environment_of(self.server, **self.server.settings, **variables)
-        options = {"env": environment, "cwd": self.server.home, "timeout": RESTORE_TEST_TIMEOUT}
+        options = {"env": self.environment(**variables), "cwd": self.folder, "timeout": RESTORE_TEST_TIMEOUT}
         done = subprocess.run([BINARY, *words], input="", capture_output=True, text=True, check=False, **options)
-        done.text = done.stdout + done.stderr
-        gist = re.sub(r"\d+( (s|min)\b)?|\s", "", done.text)
-        if not polled or self._outputs.get(words) != gist:
-            self.note(f"$ cetcd {shlex.join(words)}  # exit code {done.returncode}\n{textwrap.indent(done.text, '    ')}")
-        self._outputs[words] = gist
+        self.record(words, done, polled)
         assert not (check and done.returncode), f"`cetcd {shlex.join(words)}` failed: {done.text}"
         return done
 
+    def record(self, words, done, polled=False):
+        done.text = done.stdout + done.stderr
+        gist = re.sub(r"\d+( (s|min)\b)?|\s", "", done.text)
+        if not polled or self._gists.get(words) != gist:
+            self.note(f"$ cetcd {shlex.join(words)}  # exit code {done.returncode}\n{textwrap.indent(done.text, '    ')}")
+        self._gists[words] = gist
+        if not polled:
+            self.outputs.append(done.text)
+        return done
+
     def ask(self, action, **parameters):
+        now = int(time.time()) - (self.clock.behind if self.clock else 0)
         with contextlib.closing(self.server.raw()) as api:
-            response = api.call(action, parameters).response
+            response = api.call(action, parameters, now=now).response
         assert "Error" not in response, f"{action}: {json.dumps(response)}"
         return response
 

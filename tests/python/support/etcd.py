@@ -92,9 +92,9 @@ class Client:
     """An etcd client of a few lines over gRPC. It never sends a request again that a server may have seen: each failure
     shows. One that a server says it never took (a GOAWAY that crossed it) goes to another, as with every gRPC client."""
 
-    def __init__(self, url, certificates, connect_ms=100):
+    def __init__(self, url, certificates, connect_ms=100, wrap=lambda channel: channel):
         """`certificates` None: a cluster without TLS. `connect_ms`: the pause between two tries to connect, and how long
-        one may take where that is longer than HANDSHAKE_MS."""
+        one may take where that is longer than HANDSHAKE_MS. `wrap` can put a layer around the gRPC channel."""
         options = [
             ("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0),
             ("grpc.initial_reconnect_backoff_ms", connect_ms), ("grpc.min_reconnect_backoff_ms", max(connect_ms, HANDSHAKE_MS)),
@@ -103,9 +103,9 @@ class Client:
         if certificates:
             names = ("ca.pem", "client.key", "client.pem") if (certificates / "client.key").exists() else ("ca.pem",)
             pair = [(certificates / name).read_bytes() for name in names]
-            self.channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*pair), options=options)
+            self.channel = wrap(grpc.secure_channel(address, grpc.ssl_channel_credentials(*pair), options=options))
         else:
-            self.channel = grpc.insecure_channel(address, options=options)
+            self.channel = wrap(grpc.insecure_channel(address, options=options))
         self._put = self.channel.unary_unary("/etcdserverpb.KV/Put")
         self._range = self.channel.unary_unary("/etcdserverpb.KV/Range")
         self._txn = self.channel.unary_unary("/etcdserverpb.KV/Txn")
