@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use serde_json::Value;
+
 use crate::format::Format;
 use crate::{Class, Code, DeclaredEffect, Product, Record, Target};
 
@@ -160,6 +162,8 @@ pub struct FieldInfo {
     pub sensitive: bool,
     /// Whether a parameter holds all or a part of an etcd key's name.
     pub key_name: bool,
+    /// Whether a request that sets this parameter to true changes nothing.
+    pub preview: bool,
     /// A sample value, as text.
     pub example: Option<&'static str>,
 }
@@ -191,6 +195,7 @@ impl FieldInfo {
             filter_names: &[],
             sensitive: false,
             key_name: false,
+            preview: false,
             example: None,
         }
     }
@@ -280,6 +285,13 @@ impl FieldInfo {
     #[must_use]
     pub const fn key_name(mut self) -> Self {
         self.key_name = true;
+        self
+    }
+
+    /// Marks a parameter with which the action only checks or lists. The audit log records such a request as a dry run.
+    #[must_use]
+    pub const fn preview(mut self) -> Self {
+        self.preview = true;
         self
     }
 
@@ -399,6 +411,12 @@ impl ActionInfo {
     /// because it reports more than whether the request would succeed.
     pub fn takes_dry_run(&self) -> bool {
         self.changes && !self.request.iter().any(|field| field.has_name_or_alias(DRY_RUN.name))
+    }
+
+    /// Whether a request with these parameters only previews the change, by [`DRY_RUN`] or a parameter of its own.
+    pub fn is_preview(&self, parameters: &Value) -> bool {
+        let previews = self.request.iter().filter(|field| field.preview);
+        previews.chain([&DRY_RUN]).any(|field| parameters[field.name] == true)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::future::Future;
 
-use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input, actions};
+use cetcd_api::{Action, ActionInfo, Error, Input, actions};
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde_json::Value;
@@ -158,8 +158,8 @@ async fn run(
     };
     let context = &Context { action: Some(action), ..context.clone() };
     let parameters = audit::is_recorded(action).then(|| cetcd_api::redacted(action.request, &call.request().to_json()));
-    // An action that declares `DryRun` itself handles it too.
-    let is_preview = parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true);
+    // An action that declares a preview parameter handles it itself.
+    let is_preview = parameters.as_ref().is_some_and(|parameters| action.is_preview(parameters));
     let admitted = authorize::authorize_request(context, call.request()).and_then(|()| admit());
     let result = match admitted.and_then(|()| screen.check_instance_state(context, call.request())) {
         Ok(()) if is_dry_run => {

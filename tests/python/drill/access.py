@@ -53,7 +53,7 @@ class AccessChanges:
         """Revokes the certificate of the newest application."""
         user = max((name for name, _, _ in self._model.access.granted), key=_age)
         listed = json.loads(self._site.run("credentials", "list", self._owner.id, "--output=json").stdout)
-        (serial,) = [one["Serial"] for one in listed if one["User"] == user]
+        (serial,) = [one["SerialNumber"] for one in listed if one["CommonName"] == user]
         self._site.run("credentials", "revoke", self._owner.id, serial)
         self._end(lambda name: name == user, "the revoked certificate of {}")
 

@@ -113,8 +113,10 @@ class Changes:
 
     def renew_archive(self):
         """Turns the archive off, deletes it, and starts a new one."""
-        for verb in ("disable", "delete", "enable"):
-            self.owner.commands.change("archive", verb, self.owner.id)
+        self.site.run("archive", "disable", self.owner.id)
+        self.owner.commands.preview("archive", "delete", self.owner.id, "--dry-run")
+        self.site.run("archive", "delete", self.owner.id, "--yes")
+        self.site.run("archive", "enable", self.owner.id, TIMEOUT)
         for moment in self.model.seen:
             moment.copies.discard(ARCHIVE)
         self.owner.await_archive()

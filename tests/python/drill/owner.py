@@ -25,6 +25,7 @@ from .site import PATIENCE
 POLL_SECONDS = 2
 # A refusal can be temporary, for example while the archiver uploads its last writes.
 ATTEMPTS = 3
+WRITES_AFTER_A_MARK = 3
 SOURCE_USER = "kube-etcd-healthcheck-client"
 
 
@@ -224,7 +225,6 @@ class Owner:
             self.site.run("snapshot", "create", self.id, name, "--no-wait")
         elif self.site.run("snapshot", "create", self.id, name, self.commands.timeout, check=not self.site.is_obstructed).returncode:
             self.site.remove_obstacles()
-            self.commands.await_tasks(self.commands.tasks())
             return until("a snapshot is taken", self._try_backup, 90, 5)
         else:
             moment.copies.add(name)
@@ -324,7 +324,9 @@ class Owner:
         named = re.search(r"(?:the latest data is|would-restore) .*?revision (\d+)", done.text)
         # A dry run does not read the objects, so it cannot know that one is damaged.
         if named and not done.returncode and not self.has_damaged_object:
-            self.promises["the dry run"] = range(int(named[1]), int(named[1]) + 1)
+            # The archive's revision is that of its last mark, and it can have the writes of a moment later.
+            slack = WRITES_AFTER_A_MARK if "archive" in named[0] else 0
+            self.promises["the dry run"] = range(int(named[1]), int(named[1]) + slack + 1)
 
     def check_result(self, command, last_write):
         """`last_write` is the writer's last write from before the command."""

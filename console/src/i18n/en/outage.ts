@@ -13,7 +13,7 @@ export const outage = {
   'fix.action.delete': 'Delete instance',
   'fix.action.acceptLoss': 'Accept the data loss',
   'fix.hint.acceptLoss':
-    'The cluster continues with its present data. Retention may then delete the backups that have the lost writes.',
+    'The cluster continues with its present data. Retention may then delete the backups that have the lost writes. Restart the clients that watch keys, because their watches can miss new writes without an error.',
   'fix.action.auth': 'Turn on authentication',
   'fix.hint.auth': 'Clients without a user lose access. Choose the password of root.',
   'fix.action.wake': 'Wake',

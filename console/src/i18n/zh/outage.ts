@@ -14,7 +14,8 @@ export const outage: Record<keyof typeof en, string> = {
   'fix.action.unprotect': '关闭删除保护',
   'fix.action.delete': '删除实例',
   'fix.action.acceptLoss': '接受数据丢失',
-  'fix.hint.acceptLoss': '集群将以当前数据继续运行。此后，保留规则可能会删除含有丢失写入的备份。',
+  'fix.hint.acceptLoss':
+    '集群将以当前数据继续运行。此后，保留规则可能会删除含有丢失写入的备份。请重启使用 watch 的客户端，否则它们可能漏掉新的写入且不会报错。',
   'fix.action.auth': '开启认证',
   'fix.hint.auth': '没有用户身份的客户端将无法访问。请设置 root 的密码。',
   'fix.action.wake': '唤醒',

@@ -99,7 +99,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// If true, storage is only listed and nothing is registered. Unlike DryRun, this returns a response.
-            "ListOnly" list_only: Option<bool> => example("false");
+            "ListOnly" list_only: Option<bool> => preview(), example("false");
         }
         response: ScanEtcdBackupsResponse {
             /// Name of the newest good snapshot in storage, if it is newer than every good one that was registered before

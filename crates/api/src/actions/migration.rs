@@ -68,7 +68,7 @@ action! {
             /// keep their certificates. Default: a new CA.
             "ClientCa" client_ca: Option<EtcdCaInput>;
             /// Whether to run only the preflight check and return its warnings. Default: false.
-            "CheckOnly" check_only: Option<bool> => example("false");
+            "CheckOnly" check_only: Option<bool> => preview(), example("false");
         }
         response: StartEtcdMigrationResponse {
             /// etcd version of the hosted members.

@@ -147,6 +147,9 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
         })?;
         warn_about_endpoints(ui, reply.failed_endpoints.as_deref());
         inform!(ui, "Checked and replaced the credentials of {}.", attach.name);
+        if attach.accept_new_cluster {
+            super::data_loss::warn_about_watches(ui);
+        }
         if ends_upkeep {
             let name = quote(&attach.name);
             inform!(ui, "Automatic defragmentation is off. `cetcd settings {name} --auto-defrag on` allows it again.");

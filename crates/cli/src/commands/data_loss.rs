@@ -12,7 +12,7 @@ use crate::{
     change::{Wait, not_in_effect_message},
     client::{Client, unless_refused},
     declaration::InstanceName,
-    output::{inform, one_line},
+    output::{Ui, inform, one_line},
     waiting::{Poll, WaitLimit, poll_until},
 };
 
@@ -42,7 +42,13 @@ pub fn accept(global: &Global, AcceptLoss { id, wait }: &AcceptLoss) -> Result<(
         })?;
     }
     inform!(ui, "Accepted the loss: {}.\nRetention may now delete the backups from before it.", one_line(loss));
+    warn_about_watches(ui);
     Ok(())
+}
+
+/// A cluster that went back uses its lost revisions again, and etcd sends a watch nothing below its last revision.
+pub(super) fn warn_about_watches(ui: &Ui) {
+    inform!(ui, "Restart the clients that watch keys. Their watches can miss new writes without an error.");
 }
 
 /// Warns if a finished restore has turned authentication off. A failed lookup does not fail the restore.

@@ -420,7 +420,8 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         return Err(unfit(format!("the members have different keys at revision {lowest}: {hashes:?}")));
     }
     let version = subject.status.value.version(&subject.instance.value.spec);
-    if lowest <= above && world.software.supports_revision_bump(version).await? {
+    let is_bumped = world.software.supports_revision_bump(version).await?;
+    if lowest <= above && is_bumped {
         return Err(unfit(format!(
             "the restored cluster starts at revision {lowest}, but clients have already seen revision {above}"
         )));
@@ -436,7 +437,13 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         is_recovery: restore_in_progress(subject)?.is_recovery,
     });
     status.revision = status.revision.max(lowest);
-    if restore_in_progress(subject)?.replaced.cluster_id.is_some() {
+    let is_in_place = restore_in_progress(subject)?.replaced.cluster_id.is_some();
+    let watch_notes: Reason = if is_in_place && !is_bumped {
+        [Fact::WatchesMustRestart, Fact::BumpUnsupported { version: version.clone() }].into_iter().collect()
+    } else {
+        Reason::default()
+    };
+    if is_in_place {
         let finished = PastRestore {
             at: world.clock.now(),
             snapshot: restore.snapshot.clone(),
@@ -450,7 +457,7 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         finished.record(&mut status.past_restores);
     }
     let access_notes = Box::pin(restored_access::settle(world, subject, &serving, &mut status)).await?;
-    status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?));
+    status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?)).and(watch_notes);
     let txn = Txn::new().replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));
     let txn = release_snapshot_hold(world, restore, txn, |snapshot| {
         if restore.source == *id {

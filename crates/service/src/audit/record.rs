@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cetcd_api::{
-    Action, ActionInfo, Code, DRY_RUN, Language, Product, Target,
+    Action, ActionInfo, Code, Language, Product, Target,
     actions::{DescribeEtcdCredentials, RedeemSignInCode},
     values::KeyCommand,
 };
@@ -266,9 +266,10 @@ impl Record {
 
     /// Records of earlier releases lack `dry_run`, but their outcome or parameters show a dry run that succeeded.
     pub(crate) fn is_dry_run(&self) -> bool {
-        self.dry_run
-            || self.outcome == Code::DryRunOperation.as_str()
-            || self.parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true)
+        let request = cetcd_api::find(&self.action).zip(self.parameters.as_ref());
+        let is_preview = request.is_some_and(|(action, parameters)| action.is_preview(parameters));
+
+        self.dry_run || self.outcome == Code::DryRunOperation.as_str() || is_preview
     }
 
     /// Whether the request asked for a change, and was not a dry run or a sign-in. Every command on the host counts.

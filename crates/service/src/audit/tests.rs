@@ -303,10 +303,23 @@ fn page_is_filled_with_records_that_the_caller_may_see() {
 
 #[test]
 fn dry_runs_of_earlier_releases_are_recognized() {
-    let plain = record(0, "1", "root", "A", OK);
+    let plain = record(0, "1", "root", "RecoverEtcdInstance", OK);
     let by_parameter = Record { parameters: Some(json!({ "DryRun": true })), ..plain.clone() };
     let records = [plain, by_parameter, record(0, "1", "root", "A", "DryRunOperation")];
     assert_eq!(records.map(|record| record.is_dry_run()), [false, true, true]);
+}
+
+#[test]
+fn checks_and_listings_are_recorded_as_dry_runs() {
+    for (action, parameter) in [("StartEtcdMigration", "CheckOnly"), ("ScanEtcdBackups", "ListOnly")] {
+        for is_set in [true, false] {
+            let parameters = Some(json!({ parameter: is_set }));
+            let request = Record { parameters, ..record(0, "1", "root", action, OK) };
+
+            assert_eq!(request.is_dry_run(), is_set, "{action}");
+            assert_eq!(request.is_change(), !is_set, "{action}");
+        }
+    }
 }
 
 #[test]

@@ -105,8 +105,8 @@ conditions! {
     HistoryKept {
         Critical, alert: "EtcdHistoryLost", next: ListSnapshots, traits: [CausesOutage, LostData, CoversSource],
         trouble: "the cluster has lost data" / "集群丢失了数据",
-        advice: "Retention deletes no backup until you decide. Run `cetcd status ID`. It shows the restore that gets the lost data back, if a backup has that data. To continue without it, run `cetcd accept-loss ID`. For an attached cluster or during a migration, use the commands in the status instead."
-            / "在你做出选择之前，保留规则不会删除任何备份。请执行 `cetcd status ID`：若备份中有丢失的数据，它会给出找回这些数据的恢复命令。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请改用状态中给出的命令。",
+        advice: "Retention deletes no backup until you decide. Run `cetcd status ID`. It shows the restore that gets the lost data back, if a backup has that data. To continue without it, run `cetcd accept-loss ID` and restart the clients that watch keys. For an attached cluster or during a migration, use the commands in the status instead."
+            / "在你做出选择之前，保留规则不会删除任何备份。请执行 `cetcd status ID`：若备份中有丢失的数据，它会给出找回这些数据的恢复命令。若要放弃这些数据，请执行 `cetcd accept-loss ID`，并重启使用 watch 的客户端。对于已接入的集群或迁移期间，请改用状态中给出的命令。",
     }
     /// The number of keys has not fallen sharply. This is only an alert, and no part of an instance's health.
     KeysKept {
