@@ -4,7 +4,9 @@ import re
 import shlex
 
 COMMAND = re.compile(r"`(?:sudo )?cetcd ([^`]+)`|(?:Next: |\$ |^ +)cetcd ([^`\n(]+)", re.MULTILINE)
-REMEDY = re.compile(r"(snapshot )?restore |import |recover |accept-loss |snapshot create |migrate finish .*--force|store recover|auth password ")
+REMEDY = re.compile(
+    r"(snapshot )?restore |import |recover |accept-loss |snapshot create |migrate finish .*--force|store recover|auth password "
+)
 
 
 def remedies(text, instance, name, data_dir):

@@ -31,7 +31,12 @@ class Commands:
 
     def await_tasks(self, ids):
         """Returns their final states."""
-        until(f"the tasks {sorted(ids)} end", lambda: all(state in ENDED for one, state in self.tasks().items() if one in ids), COMMAND_SECONDS, 0.5)
+        until(
+            f"the tasks {sorted(ids)} end",
+            lambda: all(state in ENDED for one, state in self.tasks().items() if one in ids),
+            COMMAND_SECONDS,
+            0.5,
+        )
         states = self.tasks()
         return [states[one] for one in ids]
 

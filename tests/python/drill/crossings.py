@@ -130,7 +130,9 @@ class Crossings:
 
         if task:
             name = name or self._chance.choice(list(steps()))
-            until(f"the step {name} begins", lambda: steps()[name] != "pending" or self._owner.commands.tasks()[task] in ENDED, PATIENCE, 0.05)
+            until(
+                f"the step {name} begins", lambda: steps()[name] != "pending" or self._owner.commands.tasks()[task] in ENDED, PATIENCE, 0.05
+            )
             self._site.note(f"The task's steps are {steps()}.")
 
     def _expect(self, operations, backup):

@@ -6,7 +6,6 @@ import http.server
 import json
 import signal
 import subprocess
-import tempfile
 import threading
 
 from support.server import BINARY
@@ -32,7 +31,7 @@ class Interrupted(contextlib.ExitStack):
         threading.Thread(target=proxy.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
         self.callback(proxy.shutdown)
 
-        self._output = self.enter_context(tempfile.TemporaryFile("w+"))
+        self._output = self.enter_context((site.folder / f"output-{proxy.server_port}").open("w+"))
         environment = site.environment(CETCD_ENDPOINT=f"http://127.0.0.1:{proxy.server_port}", **site.server.credentials())
         streams = {"stdin": subprocess.DEVNULL, "stdout": self._output, "stderr": subprocess.STDOUT}
         self._process = self.enter_context(subprocess.Popen([BINARY, *words], env=environment, cwd=site.folder, **streams))
