@@ -3,6 +3,7 @@
 //! An undo of an import reverts exactly these revisions, so a record is dropped whole and never shortened.
 
 use cetcd_core::InstanceId;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{Result, Store, records, update};
@@ -10,7 +11,8 @@ use crate::{Result, Store, records, update};
 /// The prefix of all records.
 pub const PREFIX: &str = "/key-imports/";
 
-/// The oldest imports of an instance are forgotten beyond this many, or beyond this many ranges of revisions.
+/// The oldest imports of an instance are forgotten beyond this many, or beyond this many ranges of revisions and
+/// unconfirmed transactions.
 const MAX_IMPORTS: usize = 200;
 const MAX_RANGES: usize = 10_000;
 
@@ -31,6 +33,24 @@ pub struct KeyImport {
     pub updated: u64,
     /// The number of deleted keys.
     pub deleted: u64,
+    /// The transactions that were announced, and whose outcome was not reported.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<Unconfirmed>,
+    /// When the last transaction was announced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub announced_at: Option<Timestamp>,
+    /// Whether an undo of it has begun. It then announces no further transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undone: bool,
+}
+
+/// A transaction that may have been made.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unconfirmed {
+    /// A revision that the cluster had before the transaction was sent.
+    pub after: u64,
+    /// The digest of its writes.
+    pub digest: String,
 }
 
 impl KeyImport {
@@ -50,7 +70,17 @@ impl KeyImport {
         self.created + self.updated + self.deleted
     }
 
-    fn absorb(&mut self, part: &Self) {
+    fn entry_count(&self) -> usize {
+        self.ranges.len() + self.unconfirmed.len()
+    }
+
+    fn absorb(&mut self, part: &Self, settled: &[String]) {
+        self.unconfirmed.retain(|transaction| !settled.contains(&transaction.digest));
+        if !self.is_undone && !part.unconfirmed.is_empty() {
+            self.unconfirmed.extend_from_slice(&part.unconfirmed);
+            self.announced_at = part.announced_at;
+        }
+
         self.created += part.created;
         self.updated += part.updated;
         self.deleted += part.deleted;
@@ -85,14 +115,20 @@ impl KeyImports {
     }
 
     /// Returns false, and changes nothing, if the part is empty or cannot be recorded.
-    fn add(&mut self, part: &KeyImport) -> bool {
+    fn add(&mut self, part: &KeyImport, settled: &[String]) -> bool {
         let place = self.0.iter().position(|known| known.number == part.number && known.branch == part.branch);
         let mut whole = match place {
             Some(place) => self.0[place].clone(),
-            None => KeyImport { ranges: Vec::new(), created: 0, updated: 0, deleted: 0, ..part.clone() },
+            None => KeyImport {
+                number: part.number,
+                branch: part.branch.clone(),
+                user: part.user.clone(),
+                ..KeyImport::default()
+            },
         };
-        whole.absorb(part);
-        if part.ranges.is_empty() || whole.user != part.user || whole.ranges.len() > MAX_RANGES {
+        whole.absorb(part, settled);
+        let is_empty = part.entry_count() == 0 && (settled.is_empty() || place.is_none());
+        if is_empty || whole.user != part.user || whole.entry_count() > MAX_RANGES {
             return false;
         }
 
@@ -100,8 +136,7 @@ impl KeyImports {
             self.0.remove(place);
         }
         self.0.push(whole);
-        while self.0.len() > MAX_IMPORTS || self.0.iter().map(|import| import.ranges.len()).sum::<usize>() > MAX_RANGES
-        {
+        while self.0.len() > MAX_IMPORTS || self.0.iter().map(KeyImport::entry_count).sum::<usize>() > MAX_RANGES {
             self.0.remove(0);
         }
         true
@@ -119,12 +154,35 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<KeyImports> {
     Ok(found.map_or_default(|found| found.value))
 }
 
-/// Adds a part to its import, and returns the whole import. Returns `None` unless that has the part.
-pub async fn add(store: &dyn Store, id: &InstanceId, part: &KeyImport) -> Result<Option<KeyImport>> {
-    let imports = update(store, &key(id), |imports: &mut KeyImports| imports.add(part)).await?;
+/// Adds a part to its import, and drops the unconfirmed transactions with the digests `settled`. Returns the whole
+/// import, or `None` unless that has the part.
+pub async fn add(
+    store: &dyn Store,
+    id: &InstanceId,
+    part: &KeyImport,
+    settled: &[String],
+) -> Result<Option<KeyImport>> {
+    let imports = update(store, &key(id), |imports: &mut KeyImports| imports.add(part, settled)).await?;
     let whole = imports.as_ref().and_then(|imports| imports.get(&part.branch, part.number));
-    let has_part = |whole: &&KeyImport| part.ranges.iter().all(|(first, _)| whole.has_revision(*first));
+    let has_part = |whole: &&KeyImport| {
+        part.ranges.iter().all(|(first, _)| whole.has_revision(*first))
+            && (whole.is_undone || part.unconfirmed.iter().all(|one| whole.unconfirmed.contains(one)))
+    };
     Ok(whole.filter(|whole| whole.user == part.user).filter(has_part).cloned())
+}
+
+/// Records that an undo of these imports has begun. Returns false if other requests kept changing the record.
+pub async fn mark_undone(store: &dyn Store, id: &InstanceId, branch: &str, numbers: &[u64]) -> Result<bool> {
+    let mark = |imports: &mut KeyImports| {
+        let mut has_changed = false;
+        for import in imports.0.iter_mut().filter(|import| import.branch == branch && numbers.contains(&import.number))
+        {
+            has_changed |= !import.is_undone;
+            import.is_undone = true;
+        }
+        has_changed
+    };
+    Ok(update(store, &key(id), mark).await?.is_some())
 }
 
 #[cfg(test)]
@@ -139,8 +197,8 @@ mod tests {
     #[test]
     fn an_import_has_only_its_own_revisions_in_any_order() {
         let mut imports = KeyImports::default();
-        assert!(imports.add(&part(1, [10, 9])) && imports.add(&part(1, [5, 6])));
-        assert!(!imports.add(&KeyImport { user: "other".to_owned(), ..part(1, [7]) }));
+        assert!(imports.add(&part(1, [10, 9]), &[]) && imports.add(&part(1, [5, 6]), &[]));
+        assert!(!imports.add(&KeyImport { user: "other".to_owned(), ..part(1, [7]) }, &[]));
 
         let found: Vec<u64> = (0..20).filter(|revision| imports.find("a", *revision).is_some()).collect();
         assert_eq!(found, [5, 6, 9, 10]);
@@ -149,13 +207,27 @@ mod tests {
     }
 
     #[test]
+    fn an_undone_import_records_its_revisions_but_announces_nothing() {
+        let announcing = |digest: &str, part: KeyImport| KeyImport {
+            unconfirmed: vec![Unconfirmed { after: 4, digest: digest.to_owned() }],
+            ..part
+        };
+        let mut imports = KeyImports::default();
+        assert!(imports.add(&announcing("first", part(1, [])), &[]));
+        imports.0[0].is_undone = true;
+
+        assert!(imports.add(&announcing("second", part(1, [5])), &["first".to_owned()]));
+        assert_eq!(imports.get("a", 1).map(|whole| (whole.bounds(), whole.unconfirmed.len())), Some(((5, 5), 0)));
+    }
+
+    #[test]
     fn an_import_is_forgotten_whole_and_never_shortened() {
         let mut imports = KeyImports::default();
-        assert!(imports.add(&part(1, [2, 4])));
-        assert!(imports.add(&part(2, (10..).step_by(2).take(MAX_RANGES - 1))));
+        assert!(imports.add(&part(1, [2, 4]), &[]));
+        assert!(imports.add(&part(2, (10..).step_by(2).take(MAX_RANGES - 1)), &[]));
         assert_eq!(imports.get("a", 1), None);
 
-        assert!(!imports.add(&part(2, [1 << 30, 1 << 31])));
+        assert!(!imports.add(&part(2, [1 << 30, 1 << 31]), &[]));
         assert_eq!(imports.get("a", 2).unwrap().ranges.len(), MAX_RANGES - 1);
     }
 }

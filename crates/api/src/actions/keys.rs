@@ -1,6 +1,8 @@
 //! Actions that read and edit the keys and leases of a cluster. All are extensions.
 
-use crate::structures::{EtcdImportedKeys, EtcdKey, EtcdKeyDeletion, EtcdKeyRange, EtcdKeyWrite, EtcdLease};
+use crate::structures::{
+    EtcdImportedKeys, EtcdKey, EtcdKeyBasis, EtcdKeyDeletion, EtcdKeyRange, EtcdKeyWrite, EtcdLease,
+};
 
 action! {
     /// Lists the keys of an instance in key order, one page at a time, or returns a single key with its value.
@@ -11,7 +13,7 @@ action! {
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
             ResourceUnavailable, UnauthorizedOperation,
         ],
         request: DescribeEtcdKeysRequest {
@@ -48,6 +50,8 @@ action! {
             /// Lists folders. A key with a `/` after its first FolderOffset bytes is returned only up to and including that
             /// `/`, once for the whole folder, and with the version 0. Requires Packed.
             "FolderOffset" folder_offset: Option<u64> => range(0, 2_200_000), example("1");
+            /// Fails unless the cluster still has this history.
+            "BasedOn" based_on: Option<EtcdKeyBasis>;
         }
         response: DescribeEtcdKeysResponse {
             /// The keys. Null with Packed.
@@ -67,11 +71,13 @@ action! {
             "Next" next: Option<String> => example("L2E=");
             /// The revision at which the keys were read.
             "Revision" revision: u64 => example("1001");
+            /// The ID of the cluster's history, for BasedOn. Null if cetcd has not recorded one.
+            "Branch" branch: Option<String> => example("5f2c9e1a7b3d4c68-0-0-0");
             /// Whether the server setting `console.keys` lets the caller change keys.
             "Writable" writable: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/","Limit":10}"#,
-        example_response: r#"{"Response":{"Keys":[{"Key":"/a","Encoded":"L2E=","Version":1,"CreateRevision":2,"ModRevision":2,"Lease":null,"Value":null,"ValueEncoding":null,"ValueSize":null,"Truncated":null,"Object":null}],"Count":1,"Next":null,"Revision":2,"Writable":false,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Keys":[{"Key":"/a","Encoded":"L2E=","Version":1,"CreateRevision":2,"ModRevision":2,"Lease":null,"Value":null,"ValueEncoding":null,"ValueSize":null,"Truncated":null,"Object":null}],"Count":1,"Next":null,"Revision":2,"Branch":"5f2c9e1a7b3d4c68-0-0-0","Writable":false,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
@@ -84,8 +90,8 @@ action! {
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound,
-            ResourceUnavailable, UnauthorizedOperation,
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse,
+            ResourceNotFound, ResourceUnavailable, UnauthorizedOperation,
         ],
         request: SetEtcdKeyRequest {
             /// ID of the instance.
@@ -110,6 +116,8 @@ action! {
             /// change. The keys are written in several transactions, and one that has changed is skipped. Requires
             /// ModRevision.
             "ImportId" import_id: Option<u64> => range(1, 4_294_967_295), example("7");
+            /// Fails unless the cluster still has this history.
+            "BasedOn" based_on: Option<EtcdKeyBasis>;
         }
         response: SetEtcdKeyResponse {
             /// The revision of the write.
@@ -135,8 +143,8 @@ action! {
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound,
-            ResourceUnavailable, UnauthorizedOperation,
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse,
+            ResourceNotFound, ResourceUnavailable, UnauthorizedOperation,
         ],
         request: DeleteEtcdKeyRequest {
             /// ID of the instance.
@@ -158,6 +166,8 @@ action! {
             /// Makes the deletions part of this import, as in SetEtcdKey. Requires a ModRevision above 0, and cannot be
             /// combined with AsPrefix.
             "ImportId" import_id: Option<u64> => range(1, 4_294_967_295), example("7");
+            /// Fails unless the cluster still has this history.
+            "BasedOn" based_on: Option<EtcdKeyBasis>;
         }
         response: DeleteEtcdKeyResponse {
             /// The cluster's revision after the request.
@@ -174,15 +184,15 @@ action! {
 
 action! {
     /// Adds revisions that you wrote directly to etcd to an import of keys, so that history lists them as one change. It
-    /// changes no key. Without Revisions, it only returns the import's ID.
+    /// changes no key. Without Revisions, Sending and Settled, it only returns the import's ID.
     changes RecordEtcdKeyImport in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS,
         effects: [GIVES_DATA_ACCESS, SETS_KEYS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
-            UnauthorizedOperation,
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            ResourceUnavailable, UnauthorizedOperation,
         ],
         request: RecordEtcdKeyImportRequest {
             /// ID of the instance.
@@ -197,6 +207,13 @@ action! {
             "UpdatedCount" updated_count: Option<u64> => range(0, 2000), example("0");
             /// Number of keys that they deleted, 0 to 2000. Default: 0.
             "DeletedCount" deleted_count: Option<u64> => range(0, 2000), example("0");
+            /// The digests of up to 32 transactions that you are about to send. If you never report their outcome, an undo
+            /// searches the history for them.
+            "Sending" sending: Option<Vec<String>> => items(0, 32), length(20, 20), example("[\"9c1185a5c5e9fc546128\"]");
+            /// Up to 32 digests from an earlier Sending whose outcome you know.
+            "Settled" settled: Option<Vec<String>> => items(0, 32), length(20, 20), example("[\"9c1185a5c5e9fc546128\"]");
+            /// Fails unless the cluster still has this history.
+            "BasedOn" based_on: Option<EtcdKeyBasis>;
         }
         response: RecordEtcdKeyImportResponse {
             /// The ID of the whole import so far, for DescribeEtcdUndo. Null if it has written nothing, or if the
@@ -204,9 +221,11 @@ action! {
             "ChangeId" change_id: Option<String> => example("_all:import.7@2");
             /// Number of keys that ChangeId covers.
             "KeyCount" key_count: u64 => example("1");
+            /// Whether an undo of the import has begun. If so, send no further transaction.
+            "Undone" undone: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","ImportId":7,"Revisions":[2],"CreatedCount":1}"#,
-        example_response: r#"{"Response":{"ChangeId":"_all:import.7@2","KeyCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"ChangeId":"_all:import.7@2","KeyCount":1,"Undone":false,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Actions that preview and apply an undo of changes to keys.
 
-use crate::structures::{EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary};
+use crate::structures::{EtcdKeyBasis, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary};
 
 /// The checks that `Allow` can override.
 const OVERRIDABLE_CHECKS: &[&str] = &[
@@ -105,13 +105,15 @@ action! {
             "Timeline" timeline: Option<String> => example("1-k2x9ab");
             /// The revision that it was compared with.
             "PreviewRevision" preview_revision: u64 => example("1001");
+            /// The ID of the cluster's history, for BasedOn. Null if cetcd has not recorded one.
+            "Branch" branch: Option<String> => example("5f2c9e1a7b3d4c68-0-0-0");
             /// The keys that differ, in the order of their writes. A page can be empty although more follow.
             "Changes" changes: Vec<EtcdKeyUndo>;
             /// The totals of the whole undo. Only the first page has them.
             "Summary" summary: Option<EtcdUndoSummary>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000}"#,
-        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Changes":[],"Summary":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Branch":"5f2c9e1a7b3d4c68-0-0-0","Changes":[],"Summary":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
@@ -125,7 +127,7 @@ action! {
         effects: [READS_KEY_NAMES by ["InstanceId"], WRITES_KEYS by ["InstanceId"]],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
             ResourceUnavailable, UnauthorizedOperation,
         ],
         request: UndoEtcdKeysRequest {
@@ -168,6 +170,8 @@ action! {
             "Revision" revision: u64 => range(1, 9_223_372_036_854_775_807), example("1000");
             /// The PreviewRevision of the preview.
             "PreviewRevision" preview_revision: u64 => range(1, 9_223_372_036_854_775_807), example("1001");
+            /// Fails unless the cluster still has this history.
+            "BasedOn" based_on: Option<EtcdKeyBasis>;
         }
         response: UndoEtcdKeysResponse {
             /// Whether the earlier keys are still being read. If so, repeat the request.

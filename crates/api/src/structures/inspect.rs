@@ -216,6 +216,21 @@ structure! {
 }
 
 structure! {
+    /// The history that the earlier requests of a long read or change have seen. A request with it fails with
+    /// FailedOperation if a restore, a forced recovery or a rollback has replaced that history. This structure is a cetcd
+    /// extension.
+    in EtcdKeyBasis {
+        /// The Branch of the first response.
+        "Branch" branch: String => length(1, 128), example("5f2c9e1a7b3d4c68-0-0-0");
+        /// The highest revision that you have read or written.
+        "Revision" revision: u64 => range(1, 9_223_372_036_854_775_807), example("1001");
+        /// Also fails while a restore or a forced recovery is under way. Use it to confirm a change after its last write.
+        /// Default: false.
+        "Lasting" lasting: Option<bool> => example("false");
+    }
+}
+
+structure! {
     /// A key, or a range of keys. This structure is a cetcd extension.
     in EtcdKeyRange {
         /// The base64-encoded first key, at most 2,200,000 characters.

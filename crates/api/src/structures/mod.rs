@@ -51,8 +51,8 @@ pub use identity::{
 };
 pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{
-    EtcdAuditDropped, EtcdAuditRecord, EtcdImportedKeys, EtcdKey, EtcdKeyDeletion, EtcdKeyRange, EtcdKeyWrite,
-    EtcdLease, EtcdMemberState, EtcdTaskStep,
+    EtcdAuditDropped, EtcdAuditRecord, EtcdImportedKeys, EtcdKey, EtcdKeyBasis, EtcdKeyDeletion, EtcdKeyRange,
+    EtcdKeyWrite, EtcdLease, EtcdMemberState, EtcdTaskStep,
 };
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use keyspace::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};

@@ -420,6 +420,7 @@ const NAMES_OF_ETCD_KEYS: &[&str] = &[
     "DescribeEtcdUndo",
     "EtcdKey",
     "EtcdKeyChange",
+    "EtcdKeyBasis",
     "EtcdKeyDeletion",
     "EtcdKeyDifference",
     "EtcdKeyUndo",

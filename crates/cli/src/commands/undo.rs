@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
+    Code,
     actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
     structures::{EtcdKeyUndo, EtcdUndoSummary},
 };
@@ -22,10 +23,13 @@ use self::{
     arguments::command_line,
     preview::{Preview, format_change, is_routine_skip, print_commands},
 };
-use super::history::{call_until_ready, suggest_prefix};
+use super::{
+    history::{call_until_ready, suggest_prefix},
+    kv::basis::{self, Replaced},
+};
 use crate::{
     Global,
-    client::Client,
+    client::{Client, is_refusal},
     confirm::{ask_yes_no_with_account, is_interactive},
     output::{Format, Ui, inform, say},
     progress::Progress,
@@ -94,8 +98,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
         client.check_with_dry_run(request)?;
         ensure!(!is_interactive(client) || ask_yes_no_with_account(client, &preview.question()), "nothing was changed");
         inform!(ui, "If this is interrupted, continue with: {pinned}");
-        outcome =
-            apply(client, &preview).with_context(|| format!("the undo is incomplete. To continue, run `{pinned}`"))?;
+        outcome = apply(client, &preview).map_err(|error| explain_failure(client, &preview, error, &pinned))?;
     }
     // After a deletion was stopped, further rounds put back whatever is still missing.
     let is_complete = outcome.done >= total || preview.summary.stops_deletion;
@@ -161,6 +164,17 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
     Ok(())
 }
 
+/// `pinned` continues the undo, which is right only on the history of its preview.
+fn explain_failure(client: &Client, preview: &Preview, error: anyhow::Error, pinned: &str) -> anyhow::Error {
+    let checked = preview.basis.clone().check(client, &preview.request.instance_id);
+    let error = checked.err().filter(anyhow::Error::is::<Replaced>).unwrap_or_else(|| basis::explain_refusal(error));
+    if error.is::<Replaced>() {
+        error.context("the undo failed, and any of its changes may be lost")
+    } else {
+        error.context(format!("the undo is incomplete. To continue, run `{pinned}`"))
+    }
+}
+
 fn is_changed_again(change: &EtcdKeyUndo) -> bool {
     change.skip_reason.as_deref() == Some("changed-again")
 }
@@ -185,6 +199,12 @@ fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
     let ui = client.ui();
     let (request, total, mut progress) = (preview.request.clone(), preview.change_count(), Progress::new(ui));
     let outcome = send_batches(client, request.clone(), |done| progress.show(&format!("{done} of {total} keys")))?;
+    match preview.basis.clone().confirm(client, &request.instance_id) {
+        // An undo does not need the permission to read keys.
+        Err(error) if is_refusal(&error, Code::AuthFailureUnauthorizedOperation) => {}
+        confirmed => confirmed?,
+    }
+
     inform!(ui, "{}", describe_result(&outcome, total, preview.deletion_count()));
     if outcome.done > 0 {
         let reverse = request.reverse.is_none().then_some(request.preview_revision);

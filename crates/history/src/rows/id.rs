@@ -14,6 +14,9 @@ const TOP_LEVEL_SCOPE: &str = "_top";
 const MAX_FOLDER_BYTES: usize = 100;
 /// The maximum length of an ID that the API accepts.
 pub(super) const MAX_ID_LENGTH: usize = 512;
+/// The last revision of an import whose end is not known, and the word for it in an ID.
+const OPEN_END: u64 = i64::MAX.unsigned_abs();
+const OPEN_END_WORD: &str = "end";
 
 /// The filter of an ID: which revisions in its scope and range it selects. The first three variants are the *short
 /// forms*.
@@ -167,7 +170,8 @@ impl ChangeId {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let revision = |text: &str| u64::try_from(text.parse::<i64>().ok()?).ok();
         let first = revision(first)?;
-        let last = revision(last)?;
+        let is_open = last == OPEN_END_WORD && matches!(only, ChangeFilter::Import(_));
+        let last = if is_open { OPEN_END } else { revision(last)? };
 
         for step in steps.into_iter().flat_map(|steps| steps.split('+')) {
             let ChangeFilter::Burst { except, .. } = &mut only else { return None };
@@ -185,6 +189,21 @@ impl ChangeId {
     /// The ID of an import's writes from the revision `first` to the revision `last`.
     pub fn for_import(number: u64, first: u64, last: u64) -> Self {
         Self { scope: ALL_SCOPE.to_owned(), only: ChangeFilter::Import(number), first, last }
+    }
+
+    /// The ID of all writes of an import from the revision `first` on, such as `_all:import.7@5-end`.
+    pub fn for_open_import(number: u64, first: u64) -> Self {
+        Self::for_import(number, first, OPEN_END)
+    }
+
+    /// The number of the import that it names.
+    pub fn import_number(&self) -> Option<u64> {
+        if let ChangeFilter::Import(number) = self.only { Some(number) } else { None }
+    }
+
+    /// Whether it names an import without its last revision.
+    pub fn is_open(&self) -> bool {
+        self.last == OPEN_END && self.import_number().is_some()
     }
 
     /// The revisions that a burst's ID excludes. Empty for other IDs.
@@ -219,7 +238,9 @@ impl fmt::Display for ChangeId {
         }
 
         write!(f, "@{}", self.first)?;
-        if self.last > self.first {
+        if self.is_open() {
+            write!(f, "-{OPEN_END_WORD}")?;
+        } else if self.last > self.first {
             write!(f, "-{}", self.last)?;
         }
         if let Some(first) = self.exceptions().first() {

@@ -1,5 +1,6 @@
 //! The handlers that reach a live cluster: its members, keys, leases, users and roles.
 
+mod basis;
 pub(crate) mod busy;
 pub(crate) mod callers;
 mod changes;

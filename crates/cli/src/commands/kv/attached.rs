@@ -1,18 +1,20 @@
 //! The limits of `cetcd kv` for an attached cluster. cetcd does not hand out its credentials, so there is no direct
 //! route. The API obeys `--allow-keys`, and reads only in small pages at the current revision.
 
-use std::os::unix::ffi::OsStrExt;
+use std::{cell::RefCell, os::unix::ffi::OsStrExt};
 
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     Code,
-    actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, SetEtcdKeyRequest},
+    actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, SetEtcdKeyRequest},
     structures::EtcdKey,
 };
+use cetcd_client::Reply;
 
 use super::{
     Keys,
+    basis::{self, Basis},
     folder::Entry,
     route::{MAX_API_VALUE_BYTES, retry_if_rate_limited},
     source::{Page, Pair},
@@ -32,13 +34,19 @@ const MAX_PAGE_KEYS: usize = 100;
 pub struct AttachedCluster<'a> {
     client: &'a Client,
     id: &'a str,
+    /// The history of all pages.
+    basis: RefCell<Basis>,
 }
 
 impl<'a> AttachedCluster<'a> {
     /// Returns `None` for a hosted instance, and also if the lookup fails. The code path for hosted instances then
     /// reports that error.
     pub fn find(client: &'a Client, id: &'a str) -> Option<Self> {
-        names::instance_once(client, id).is_ok_and(|instance| is_external(&instance)).then_some(Self { client, id })
+        names::instance_once(client, id).is_ok_and(|instance| is_external(&instance)).then(|| Self {
+            client,
+            id,
+            basis: RefCell::default(),
+        })
     }
 
     /// The error message for a flag that attached clusters do not support.
@@ -52,11 +60,19 @@ impl<'a> AttachedCluster<'a> {
         if key.contains(&b'*') { hint.to_owned() } else { String::new() }
     }
 
+    /// Reads from the same history as the earlier requests.
+    fn send(&self, mut request: DescribeEtcdKeysRequest) -> Result<Reply<DescribeEtcdKeysResponse>> {
+        request.based_on = self.basis.borrow().parameter(false);
+        let page = retry_if_rate_limited(|| self.client.call(&request)).map_err(basis::explain_refusal)?;
+        self.basis.borrow_mut().observe(page.branch.as_deref(), page.revision);
+        Ok(page)
+    }
+
     /// Reads one key with its value.
     fn read(&self, key: &[u8]) -> Result<Option<EtcdKey>> {
         let key = Some(STANDARD.encode(key));
         let request = DescribeEtcdKeysRequest { instance_id: self.id.into(), key, ..Default::default() };
-        Ok(retry_if_rate_limited(|| self.client.call(&request))?.keys.iter().flatten().next().cloned())
+        Ok(self.send(request)?.keys.iter().flatten().next().cloned())
     }
 
     /// The request that lists keys without their values.
@@ -105,7 +121,7 @@ impl<'a> AttachedCluster<'a> {
         request.after = after.map(|key| STANDARD.encode(key));
         request.with_values = with_values.then_some(true);
 
-        let page = retry_if_rate_limited(|| self.client.call(&request))?;
+        let page = self.send(request)?;
         Ok((page.keys.clone().unwrap_or_default(), page.next.is_some()))
     }
 
@@ -114,7 +130,7 @@ impl<'a> AttachedCluster<'a> {
         let mut request = self.list_request(prefix, MAX_PAGE_KEYS)?;
         request.delimiter = (!is_recursive).then(|| "/".to_owned());
         request.after = after.map(|key| STANDARD.encode(key));
-        let page = retry_if_rate_limited(|| self.client.call(&request))?;
+        let page = self.send(request)?;
 
         let mut entries = Vec::new();
         for key in page.keys.iter().flatten() {

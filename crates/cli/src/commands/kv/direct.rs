@@ -1,15 +1,21 @@
 //! Connects directly to etcd with root's credentials. The request for the credentials names their purpose, so the
 //! service can audit it and apply the caller's deny statements.
 
-use anyhow::{Context, Result, anyhow};
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicU64, Ordering},
+};
+
+use anyhow::{Context, Result, anyhow, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{Code, actions::DescribeEtcdCredentialsRequest, structures::EtcdCredential, values::KeyCommand};
 use cetcd_core::base::shell::quote;
-use etcd_client::{GetOptions, GetResponse};
+use etcd_client::{GetOptions, GetResponse, ResponseHeader};
 use tokio::runtime::Runtime;
 
 use super::{
     MAX_RESPONSE_BYTES,
+    basis::Replaced,
     connection::{self, simplify_error},
 };
 use crate::{
@@ -89,6 +95,10 @@ pub struct DirectSession {
     pub runtime: Runtime,
     pub endpoint: String,
     pub credential: Option<EtcdCredential>,
+    /// The cluster ID of the first checked response. The connection survives a restore, which changes the ID.
+    cluster_id: OnceLock<u64>,
+    /// The highest revision of a checked response.
+    revision: AtomicU64,
 }
 
 impl DirectSession {
@@ -111,12 +121,45 @@ impl DirectSession {
 
         // Later messages quote keys, and a key may look like the instance's ID.
         ui.disable_name_substitution();
-        Ok(Self { etcd, runtime, endpoint, credential })
+        Ok(Self { etcd, runtime, endpoint, credential, cluster_id: OnceLock::new(), revision: 0.into() })
     }
 
     pub fn read(&self, key: &[u8], options: GetOptions) -> Result<GetResponse> {
         let mut kv = self.etcd.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
         self.runtime.block_on(kv.get(key, Some(options))).map_err(simplify_error)
+    }
+
+    /// Sends a linearizable request, and fails if its response is from another history than the earlier ones.
+    pub fn in_same_history<T>(
+        &self,
+        send: impl FnOnce() -> Result<T>,
+        header: impl FnOnce(&T) -> Option<&ResponseHeader>,
+    ) -> Result<T> {
+        let earlier = self.highest_revision();
+        let response = send()?;
+        let Some(header) = header(&response) else { return Ok(response) };
+
+        let revision = header.revision().unsigned_abs();
+        ensure!(
+            *self.cluster_id.get_or_init(|| header.cluster_id()) == header.cluster_id() && revision >= earlier,
+            Replaced(
+                "The instance's data was replaced after the keys were first read, as by a restore, a forced recovery or a \
+                 rollback. Start again with the present keys."
+                    .to_owned()
+            )
+        );
+        self.revision.fetch_max(revision, Ordering::Relaxed);
+        Ok(response)
+    }
+
+    /// Fails if the cluster has another history than in the earlier responses.
+    pub fn check_history(&self) -> Result<()> {
+        self.in_same_history(|| self.read(&[0], GetOptions::new().with_count_only()), GetResponse::header).map(drop)
+    }
+
+    /// The highest revision that the cluster has reported, or 0.
+    pub fn highest_revision(&self) -> u64 {
+        self.revision.load(Ordering::Relaxed)
     }
 }
 

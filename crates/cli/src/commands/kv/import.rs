@@ -18,6 +18,7 @@ use cetcd_api::{
     values::KeyCommand,
 };
 use cetcd_client::Reply;
+use cetcd_cluster::import::MAX_KEYS;
 use cetcd_core::base::shell::quote;
 use serde::Serialize;
 
@@ -26,17 +27,19 @@ use self::{
     send::{Outcome, Sender},
 };
 use super::{
-    direct::Purpose,
+    basis::{Basis, only_if_replaced},
+    direct::{DirectSession, Purpose},
     directory,
     file::{self, Contents},
     format_key_count,
     route::Route,
     source::HostedReader,
+    spool::Spool,
     with_limit_hint,
 };
 use crate::{
     address::{Choice, command_prefix},
-    client::Client,
+    client::{Client, unless_refused},
     confirm,
     declaration::{InstanceName, Rare},
     exit::{self, Exit, UsageError},
@@ -147,12 +150,65 @@ pub fn run(client: &Client, import: &Import) -> Result<()> {
         inform!(ui, "Dry run: nothing was written.");
     } else if preview.change_count() > 0 {
         confirm_changes(client, &source.instance, &preview)?;
-        let sender = Sender::new(client, &source.instance.instance_id, session);
-        outcome = sender.send_all(&mut spool, preview.change_count())?;
-        let verb = if preview.delete > 0 { "Wrote or deleted" } else { "Wrote" };
-        inform!(ui, "{verb} {}.", format_key_count(outcome.done));
+        outcome = write(client, import, &source, session.as_ref(), &mut spool, preview.change_count())?;
+        if !outcome.is_replaced() {
+            let verb = if preview.delete > 0 { "Wrote or deleted" } else { "Wrote" };
+            inform!(ui, "{verb} {}.", format_key_count(outcome.done));
+        }
     }
     report(ui, import, &preview, outcome)
+}
+
+/// Makes the `total` planned changes, and then checks that the cluster still has the history of the preview.
+fn write(
+    client: &Client,
+    import: &Import,
+    source: &HostedReader<'_>,
+    session: Option<&DirectSession>,
+    spool: &mut Spool,
+    total: usize,
+) -> Result<Outcome> {
+    let id = &source.instance.instance_id;
+    let mut basis = source.basis.clone();
+    let sessions: Vec<&DirectSession> = session.into_iter().chain(source.session()).collect();
+    let check_sessions = || sessions.iter().try_for_each(|session| session.check_history());
+
+    // A direct preview has no branch. The sessions notice a restore between the preview and this probe.
+    if import.address.is_some() {
+        unless_refused(basis.probe(client, id, true))?;
+    }
+    check_sessions().context("nothing was changed")?;
+    if session.is_some() {
+        basis.check(client, id).context("nothing was changed")?;
+    }
+    basis.observe(None, sessions.iter().map(|session| session.highest_revision()).max().unwrap_or(0));
+
+    let undo = (total > MAX_KEYS).then(|| undo_command(import));
+    let mut outcome = Sender::new(client, id, session, basis.clone(), undo).send_all(spool, total)?;
+    basis.observe(None, outcome.revisions.iter().copied().max().unwrap_or(0));
+
+    let confirmed = if outcome.error.is_some() {
+        // A restore may be the cause of the failure.
+        basis.check(client, id).or_else(only_if_replaced).and_then(|()| check_sessions().or_else(only_if_replaced))
+    } else {
+        confirm_history(client, id, &mut basis, &sessions)
+    };
+    if let Err(error) = confirmed {
+        outcome.absorb(Outcome::failed(error));
+    }
+    Ok(outcome)
+}
+
+/// A direct connection can confirm the history by itself, so it does not wait for the service.
+fn confirm_history(client: &Client, id: &str, basis: &mut Basis, sessions: &[&DirectSession]) -> Result<()> {
+    let Some(session) = sessions.first() else { return basis.confirm(client, id) };
+    basis.check(client, id).or_else(only_if_replaced)?;
+    sessions.iter().skip(1).try_for_each(|other| other.check_history().or_else(only_if_replaced))?;
+    session.check_history()
+}
+
+fn undo_command(import: &Import) -> String {
+    format!("{} undo {}", command_prefix(), quote(&import.id))
 }
 
 impl Import {
@@ -197,17 +253,23 @@ fn confirm_changes(client: &Client, instance: &Etcd, preview: &Preview) -> Resul
 fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Result<()> {
     let name = quote(&import.id);
     // The way back comes first, because a closed stdout ends the command.
-    let undo_commands = rollback::commands(&format!("{} undo {name}", command_prefix()), &outcome);
+    let is_replaced = outcome.is_replaced();
+    let undo_commands = if is_replaced { Vec::new() } else { rollback::commands(&undo_command(import), &outcome) };
     match undo_commands.as_slice() {
         [] => {}
         [command] => inform!(ui, "To undo the import, run: {command}"),
         commands => inform!(ui, "To undo the import, run:\n  {}", commands.join("\n  ")),
     }
-    if !outcome.is_recorded() {
+    if !outcome.is_recorded() && !is_replaced {
         inform!(ui, "warning: the service has not recorded all of this import, so history lists it in several lines.");
     }
-    if outcome.is_uncertain {
-        inform!(ui, "The failed request may have changed further keys. `cetcd history {name}` lists them.");
+    if outcome.is_uncertain && !is_replaced {
+        let remedy = if outcome.is_recorded() {
+            "The undo includes them".to_owned()
+        } else {
+            format!("The undo leaves them, and `cetcd history {name}` lists them")
+        };
+        inform!(ui, "The failed request may have changed further keys. {remedy}.");
     }
 
     let Outcome { done, mut changed, error, .. } = outcome;
@@ -233,7 +295,15 @@ fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Resu
 
     if let Some(error) = error {
         let total = preview.change_count();
-        let stopped = format!("the import stopped after at least {done} of {total} keys (run it again for the rest)");
+        let stopped = if is_replaced {
+            "the import failed, and any of its writes and deletions may be lost (run it again to compare with the present keys)"
+                .to_owned()
+        } else if done + changed.len() >= total {
+            "the import has sent all keys, but cannot confirm that the instance still has them (run it again to check)"
+                .to_owned()
+        } else {
+            format!("the import stopped after at least {done} of {total} keys (run it again for the rest)")
+        };
         return Err(with_limit_hint(error, &name).context(stopped));
     }
     ensure!(

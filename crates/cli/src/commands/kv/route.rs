@@ -6,8 +6,12 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use cetcd_api::{Action, Code, RequestOf};
 use cetcd_client::Reply;
+use cetcd_core::report::suggestion::Suggestion;
 
-use super::direct::{DirectReason, DirectSession, Purpose};
+use super::{
+    basis,
+    direct::{DirectReason, DirectSession, Purpose},
+};
 use crate::{
     address::Choice,
     client::{Client, Error},
@@ -82,9 +86,20 @@ pub fn retry_if_rate_limited<T>(call: impl Fn() -> Result<T>) -> Result<T> {
 
 /// Sends a write through the API. A failure of etcd has the same exit code as on the direct route.
 pub fn send<A: Action>(client: &Client, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
+    retry_if_rate_limited(|| client.call(request)).map_err(explain_failure)
+}
+
+/// Whether the service refused a write before it began, because a task is changing the instance.
+pub fn is_refused_for_task(error: &anyhow::Error) -> bool {
+    let Some(Error::Refused { code, steps, .. }) = error.downcast_ref() else { return false };
+    code == Code::OperationDenied.as_str() && steps.iter().any(|step| step.kind == Suggestion::Tasks.kind())
+}
+
+/// Gives a failed write the error that it would have on the direct route.
+pub fn explain_failure(error: anyhow::Error) -> anyhow::Error {
     let of_etcd = [Code::OperationDenied.as_str(), Code::ResourceUnavailable.as_str()];
-    retry_if_rate_limited(|| client.call(request)).map_err(|error| match error.downcast_ref() {
+    match error.downcast_ref() {
         Some(Error::Refused { code, message, .. }) if of_etcd.contains(&code.as_str()) => anyhow!("{message}"),
-        _ => error,
-    })
+        _ => basis::explain_refusal(error),
+    }
 }

@@ -14,11 +14,12 @@ use cetcd_cluster::{
     packed,
     walk::{MAX_PAGE_KEYS, Walk},
 };
-use etcd_client::{KeyValue, ResponseHeader};
+use etcd_client::{GetResponse, KeyValue, ResponseHeader};
 
 use super::{
     Keys,
     attached::AttachedCluster,
+    basis::{self, Basis},
     direct::{DirectReason, DirectSession, Purpose},
     route,
 };
@@ -134,13 +135,22 @@ pub struct HostedReader<'a> {
     pub instance: Etcd,
     /// The revision of all pages. The first page sets it, unless the user did.
     pub revision: Option<u64>,
+    /// The history of all pages.
+    pub basis: Basis,
     session: Option<DirectSession>,
 }
 
 impl<'a> HostedReader<'a> {
     pub fn open(client: &'a Client, purpose: Purpose<'a>, revision: Option<i64>) -> Result<Self> {
         let instance = Etcd::clone(&*ctl::require_connectable(purpose.id, names::instance_once(client, purpose.id)?)?);
-        let mut source = Self { client, purpose, instance, revision: revision.map(i64::unsigned_abs), session: None };
+        let mut source = Self {
+            client,
+            purpose,
+            instance,
+            revision: revision.map(i64::unsigned_abs),
+            basis: Basis::default(),
+            session: None,
+        };
         if purpose.address.is_some() {
             source.switch_to_direct(DirectReason::for_address())?;
         }
@@ -153,9 +163,17 @@ impl<'a> HostedReader<'a> {
     }
 
     pub fn switch_to_direct(&mut self, detour: DirectReason) -> Result<()> {
-        if self.session.is_none() {
-            self.session = Some(DirectSession::open(self.client, self.purpose, detour)?);
+        if self.session.is_some() {
+            return Ok(());
         }
+        let session = DirectSession::open(self.client, self.purpose, detour)?;
+
+        // The session notices a restore only after its first response, so the service vouches for the time before it.
+        if self.basis.parameter(false).is_some() {
+            session.check_history()?;
+            self.basis.probe(self.client, &self.instance.instance_id, false)?;
+        }
+        self.session = Some(session);
         Ok(())
     }
 
@@ -228,12 +246,15 @@ impl<'a> HostedReader<'a> {
             instance_id: self.instance.instance_id.clone(),
             ranges: Some(ranges.iter().map(encoded).collect()),
             revision: self.revision,
+            based_on: self.basis.parameter(false),
             ..request
         };
         let reply = match route::retry_if_rate_limited(|| self.client.call(&request)) {
             Ok(reply) => reply,
             Err(error) => return self.switch_to_direct(direct_reason_for(error)?).map(|()| None),
         };
+
+        self.basis.observe(reply.branch.as_deref(), reply.revision);
 
         // Later messages quote keys, and a key may look like the instance's ID.
         self.client.ui().disable_name_substitution();
@@ -243,8 +264,8 @@ impl<'a> HostedReader<'a> {
     fn walk_directly(&self, mut walk: Walk) -> Result<Page> {
         let session = self.session.as_ref().context("there is no connection to etcd")?;
         while let Some(range) = walk.next_read() {
-            let mut reply =
-                session.read(&range.from, range.options().with_revision(i64::try_from(walk.revision())?))?;
+            let options = range.options().with_revision(i64::try_from(walk.revision())?);
+            let mut reply = session.in_same_history(|| session.read(&range.from, options), GetResponse::header)?;
             let revision = reply.header().map_or(0, ResponseHeader::revision).unsigned_abs();
             let keys = reply.take_kvs().into_iter().map(to_found_key).collect();
             walk.add(KeyPage { keys, more: reply.more(), count: reply.count().unsigned_abs(), revision });
@@ -261,6 +282,6 @@ fn direct_reason_for(error: anyhow::Error) -> Result<DirectReason> {
         Some(Error::Refused { code, message, .. }) if code == Code::InvalidParameterValue.as_str() => {
             Err(anyhow!("{message}"))
         }
-        _ => DirectReason::from_refusal(error),
+        _ => DirectReason::from_refusal(basis::explain_refusal(error)),
     }
 }

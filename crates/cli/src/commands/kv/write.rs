@@ -9,12 +9,13 @@ use cetcd_api::{
     values::KeyCommand,
 };
 use cetcd_core::base::shell::quote;
-use etcd_client::{DeleteOptions, GetOptions, PutOptions, ResponseHeader};
+use etcd_client::{DeleteOptions, GetOptions, GetResponse, PutOptions, ResponseHeader};
 use serde::Serialize;
 
 use super::{
     Keys, Target,
     attached::AttachedCluster,
+    basis::Basis,
     connection::simplify_error,
     direct::{DirectReason, DirectSession},
     format_key_count, no_match_hint,
@@ -154,8 +155,9 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
     let exists = request.mod_revision > Some(0);
 
     if client.is_dry_run() || (keys.prefix && confirm::is_interactive(client)) {
+        let mut basis = Basis::default();
         let count = match &writer {
-            Writer::Api => count_keys(client, keys)?,
+            Writer::Api => count_keys(client, keys, &mut basis)?,
             Writer::Attached => exists.into(),
             Writer::Direct(session) => session.count(keys)?,
         };
@@ -167,6 +169,12 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
             return Changed { deleted: Some(0), found: Some(count), ..Changed::default() }.report(ui);
         }
         confirm_deletion(client, target, count)?;
+
+        // The person has agreed to delete the keys of this history.
+        request.based_on = basis.parameter(false);
+        if let Writer::Direct(session) = &writer {
+            session.check_history()?;
+        }
     }
 
     let changed = match writer {
@@ -191,7 +199,7 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
 }
 
 /// Counts keys through the API if possible, because this machine may not reach the instance.
-fn count_keys(client: &Client, keys: &Keys) -> Result<u64> {
+fn count_keys(client: &Client, keys: &Keys, basis: &mut Basis) -> Result<u64> {
     let Target { id, key, .. } = &keys.target;
     let mut request = DescribeEtcdKeysRequest { instance_id: id.clone(), limit: Some(1), ..Default::default() };
     if keys.prefix {
@@ -202,6 +210,7 @@ fn count_keys(client: &Client, keys: &Keys) -> Result<u64> {
 
     let is_expressible = request.prefix.is_some() || request.key.is_some();
     if is_expressible && let Some(page) = unless_refused(client.call(&request))? {
+        basis.observe(page.branch.as_deref(), page.revision);
         return Ok(page.count);
     }
     let purpose = keys.target.purpose(KeyCommand::Delete, true);
@@ -234,7 +243,8 @@ impl DirectSession {
 
     fn count(&self, keys: &Keys) -> Result<u64> {
         let (from, end) = keys.range();
-        Ok(self.read(&from, GetOptions::new().with_range(end).with_count_only())?.count().unsigned_abs())
+        let count = || self.read(&from, GetOptions::new().with_range(end).with_count_only());
+        Ok(self.in_same_history(count, GetResponse::header)?.count().unsigned_abs())
     }
 
     fn delete(&mut self, keys: &Keys) -> Result<Changed> {

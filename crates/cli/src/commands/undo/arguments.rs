@@ -111,7 +111,7 @@ fn allow_reason_parser() -> PossibleValuesParser {
 /// Whether a word ends like the ID of a change, such as `shop@612-630`.
 fn looks_like_change_id(word: &str) -> bool {
     let range = word.split_once('@').and_then(|(_, rest)| rest.split(':').next());
-    range.is_some_and(|range| range.split('-').all(|number| number.parse::<u64>().is_ok()))
+    range.is_some_and(|range| range.split('-').all(|number| number == "end" || number.parse::<u64>().is_ok()))
 }
 
 impl Undo {

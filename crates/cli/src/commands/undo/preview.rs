@@ -9,7 +9,7 @@ use cetcd_api::{
 use super::Undo;
 use crate::{
     client::Client,
-    commands::history::call_until_ready,
+    commands::{history::call_until_ready, kv::basis::Basis},
     confirm::print_wrapped,
     output::{Format, Ui, inform, one_line, say},
 };
@@ -25,6 +25,8 @@ pub(super) struct Preview {
     /// The first keys of the preview.
     pub shown: Vec<EtcdKeyUndo>,
     pub summary: EtcdUndoSummary,
+    /// The history that the preview has read.
+    pub basis: Basis,
 }
 
 /// Converts between the preview's and the undo's request, which have the same names for the parameters that they share.
@@ -46,8 +48,10 @@ impl Preview {
     /// Reads the totals, and the first `show` keys.
     pub fn read(client: &Client, mut request: DescribeEtcdUndoRequest, show: usize) -> Result<Self> {
         let (mut shown, mut summary) = (Vec::new(), None);
+        let mut basis = Basis::default();
         loop {
             let page = call_until_ready(client, &request, |page| (page.preparing, page.progress.clone()))?;
+            basis.observe(page.branch.as_deref(), page.preview_revision);
             shown.extend(page.changes.iter().take(show - shown.len()).cloned());
             let totals = summary.take().or_else(|| page.summary.clone()).context("the preview has no totals")?;
             (request.time, request.revision, request.preview_revision) =
@@ -56,7 +60,8 @@ impl Preview {
             request.snapshot_name = totals.snapshot_name.clone().or(request.snapshot_name);
             if page.next.is_none() || shown.len() == show {
                 request.after = None;
-                return Ok(Self { request: to_apply_request(&request)?, shown, summary: totals });
+                let request = UndoEtcdKeysRequest { based_on: basis.parameter(true), ..to_apply_request(&request)? };
+                return Ok(Self { request, shown, summary: totals, basis });
             }
             (request.after, summary) = (page.next.clone(), Some(totals));
         }

@@ -10,7 +10,9 @@ use cetcd_api::{
         DeleteEtcdKey, DeleteEtcdKeyRequest, DeleteEtcdKeyResponse, RevokeEtcdLease, RevokeEtcdLeaseRequest,
         RevokeEtcdLeaseResponse, SetEtcdKey, SetEtcdKeyRequest, SetEtcdKeyResponse,
     },
-    refusal, text,
+    refusal,
+    structures::EtcdKeyBasis,
+    text,
 };
 use cetcd_cluster::{
     browse::KeyRange,
@@ -33,14 +35,15 @@ const MAX_OTHER_KEYS: usize = 63;
 impl Handler<SetEtcdKey> for Service {
     async fn handle(&self, context: &Context, request: SetEtcdKeyRequest) -> Result<SetEtcdKeyResponse, Error> {
         let edit = edit_from_set_request(&request)?;
+        let basis = request.based_on.as_ref();
         if let Some(number) = request.import_id {
             let Edit::Swap(changes) = &edit else { return Err(Error::mutually_exclusive("ImportId", "Unconditional")) };
-            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, changes)).await?;
+            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, changes, basis)).await?;
             let revision = imported.revisions.last().copied();
             return Ok(SetEtcdKeyResponse { revision, imported: Some(imported), ..Default::default() });
         }
 
-        let edited = self.apply_edit(context, &request.instance_id, &edit).await?;
+        let edited = self.apply_edit(context, &request.instance_id, &edit, basis).await?;
         Ok(SetEtcdKeyResponse {
             revision: Some(edited.revision),
             lease: edited.lease.map(|(id, _)| format!("{id:x}")),
@@ -53,9 +56,10 @@ impl Handler<SetEtcdKey> for Service {
 impl Handler<DeleteEtcdKey> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdKeyRequest) -> Result<DeleteEtcdKeyResponse, Error> {
         let edit = edit_from_delete_request(&request)?;
+        let basis = request.based_on.as_ref();
         if let Some(number) = request.import_id {
             let changes = deletions_of_import(&request, edit)?;
-            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, &changes)).await?;
+            let imported = Box::pin(self.import_keys(context, &request.instance_id, number, &changes, basis)).await?;
             return Ok(DeleteEtcdKeyResponse {
                 revision: imported.revisions.last().copied(),
                 deleted_count: Some((changes.len() - imported.skipped_keys.len()) as u64),
@@ -74,7 +78,7 @@ impl Handler<DeleteEtcdKey> for Service {
             ));
         }
 
-        let edited = self.apply_edit(context, &request.instance_id, &edit).await?;
+        let edited = self.apply_edit(context, &request.instance_id, &edit, basis).await?;
         Ok(DeleteEtcdKeyResponse {
             revision: Some(edited.revision),
             deleted_count: Some(edited.deleted),
@@ -94,7 +98,7 @@ impl Handler<RevokeEtcdLease> for Service {
             invalid_parameter("Lease", text!("must be a hexadecimal lease ID", "应为十六进制的租约 ID"))
         })?;
         let edit = Edit::Revoke(lease.cast_signed());
-        self.apply_edit(context, &request.instance_id, &edit).await.map(|_| RevokeEtcdLeaseResponse {})
+        self.apply_edit(context, &request.instance_id, &edit, None).await.map(|_| RevokeEtcdLeaseResponse {})
     }
 }
 
@@ -231,9 +235,16 @@ fn footprint(edit: &Edit, edited: &EditOutcome) -> Option<Footprint> {
 }
 
 impl Service {
-    async fn apply_edit(&self, context: &Context, id: &str, edit: &Edit) -> Result<EditOutcome, Error> {
+    async fn apply_edit(
+        &self,
+        context: &Context,
+        id: &str,
+        edit: &Edit,
+        basis: Option<&EtcdKeyBasis>,
+    ) -> Result<EditOutcome, Error> {
         let instance = self.visible_instance(context, id)?;
         self.require_key_access(context, id, KeyAccess::Write)?;
+        self.require_basis(&instance, basis).await?;
         if dry_run::is_active() {
             let is_as_read = self.edit_precondition_holds(&instance, edit).await?;
             return is_as_read.then(EditOutcome::default).ok_or_else(|| write_conflict_error(edit));

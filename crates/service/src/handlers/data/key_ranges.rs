@@ -82,6 +82,7 @@ impl Service {
             count,
             searched: None,
             revision,
+            branch: None,
             writable,
         })
     }
@@ -96,6 +97,7 @@ fn packed_response(KeyPage { keys, more, count, revision }: KeyPage, writable: b
         count,
         searched: None,
         revision,
+        branch: None,
         writable,
     }
 }

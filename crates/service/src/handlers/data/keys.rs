@@ -40,9 +40,27 @@ impl Handler<DescribeEtcdKeys> for Service {
         let instance = self.visible_instance(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
+        let basis = request.based_on.clone();
+        let branch = self.branch_for_basis(&instance);
+        self.require_recorded_basis(&instance, basis.as_ref())?;
+
+        // A replaced history never comes back, so only a check after the read shows that the page belongs to it.
+        let page = Box::pin(self.read_keys(&instance, request, writable)).await?;
+        self.require_basis(&instance, basis.as_ref()).await?;
+        Ok(DescribeEtcdKeysResponse { branch, ..page })
+    }
+}
+
+impl Service {
+    async fn read_keys(
+        &self,
+        instance: &Instance,
+        request: DescribeEtcdKeysRequest,
+        writable: bool,
+    ) -> Result<DescribeEtcdKeysResponse, Error> {
         let is_packed = request.packed == Some(true) || request.folder_offset.is_some();
         if request.ranges.is_some() || request.range_limit.is_some() || request.revision.is_some() || is_packed {
-            return self.read_ranges(&instance, &request, writable).await;
+            return self.read_ranges(instance, &request, writable).await;
         }
 
         let is_single = request.key.as_deref().is_some_and(|key| !key.is_empty());
@@ -72,7 +90,7 @@ impl Handler<DescribeEtcdKeys> for Service {
                     ));
                 }
                 let level = Level { prefix: request.prefix.as_deref().unwrap_or_default(), delimiter };
-                let listing = self.list_level(&instance, &level, after, limit).await?;
+                let listing = self.list_level(instance, &level, after, limit).await?;
                 return Ok(DescribeEtcdKeysResponse {
                     next: listing.last.filter(|_| listing.page.more).map(|last| BASE64_STANDARD.encode(last)),
                     keys: Some(listing.page.keys.into_iter().map(|key| to_api_key(key, false)).collect()),
@@ -81,16 +99,17 @@ impl Handler<DescribeEtcdKeys> for Service {
                     count: listing.page.count,
                     searched: None,
                     revision: listing.page.revision,
+                    branch: None,
                     writable,
                 });
             }
             let prefix = request.prefix.unwrap_or_default().into_bytes();
             if let Some(text) = contains {
-                return self.search_keys(&instance, &Search { prefix, after, text, limit }, writable).await;
+                return self.search_keys(instance, &Search { prefix, after, text, limit }, writable).await;
             }
             KeyRange { values: with_value, ..KeyRange::page(prefix, after.as_deref(), limit) }
         };
-        let page = self.clusters.reader.keys(&self.member_targets(&instance).await?, &range).await;
+        let page = self.clusters.reader.keys(&self.member_targets(instance).await?, &range).await;
         let page = page.map_err(|reason| unresponsive_error(&instance.id, &reason))?;
         let next = page.keys.last().filter(|_| page.more && !is_single).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
@@ -101,12 +120,11 @@ impl Handler<DescribeEtcdKeys> for Service {
             searched: None,
             next,
             revision: page.revision,
+            branch: None,
             writable,
         })
     }
-}
 
-impl Service {
     async fn search_keys(
         &self,
         instance: &Instance,
@@ -130,6 +148,7 @@ impl Service {
             searched: Some(matches.searched),
             next: matches.next.map(|last| BASE64_STANDARD.encode(last)),
             revision: matches.revision,
+            branch: None,
             writable,
         })
     }

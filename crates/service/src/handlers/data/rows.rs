@@ -8,6 +8,7 @@ pub(super) mod named;
 mod read;
 pub(super) mod reuse;
 pub(super) mod summary;
+mod unconfirmed;
 pub(super) mod undos;
 
 use std::{cmp::Reverse, time::Duration};
@@ -132,7 +133,7 @@ impl Service {
             };
             match Box::pin(lookup.read_range(&open, MAX_WRITE_BYTES)).await? {
                 Ok(range) => {
-                    Box::pin(page.expand_line(ExpandedLine::from_id(&open, &range.writes), range.stretches, after))
+                    Box::pin(page.expand_line(ExpandedLine::from_id(&range.id, &range.writes), range.stretches, after))
                         .await?;
                 }
                 Err(progress) => {

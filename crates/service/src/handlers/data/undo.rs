@@ -4,6 +4,7 @@ mod aim;
 mod commands;
 mod context;
 mod errors;
+mod imports;
 mod notes;
 mod of_changes;
 mod parameters;
@@ -193,6 +194,7 @@ impl Handler<DescribeEtcdUndo> for Service {
         };
         let ResolvedUndo { job, timeline, mut notes } = resolved;
         (response.revision, response.timeline) = (job.request.revision, timeline);
+        response.branch = Some(job.request.branch.clone()).filter(|branch| !branch.is_empty());
         let batch = match Box::pin(self.load_plan_page(context, &instance, job, &undo)).await? {
             Ok(ready) => ready,
             Err(progress) => {
@@ -252,6 +254,7 @@ impl Handler<UndoEtcdKeys> for Service {
         self.require_key_name_access(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Write)?;
         let (id, past) = (&instance.id, self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?);
+        self.require_basis(&instance, request.based_on.as_ref()).await?;
         let through = self.member_targets(&instance).await?;
         let mut response = UndoEtcdKeysResponse { preparing: true, ..Default::default() };
         let mut poll = self.polls.start_or_resume(context, &request);
@@ -279,6 +282,7 @@ impl Handler<UndoEtcdKeys> for Service {
         }
         let Page { steps, follows_stop, spent, .. } = &batch.page;
         past.record_progress(&batch.job, 0).await.map_err(|error| self.undo_error(&batch.job, &error))?;
+        Box::pin(self.stop_imports(&instance, &request)).await;
         let recorder = WriteRecorder::new(self.past.clone().ok_or_else(|| no_archive(id))?);
         let writing = self.caller_recorder(context, &instance);
         if *follows_stop {
@@ -308,6 +312,9 @@ impl Handler<UndoEtcdKeys> for Service {
             && let Err(error) = past.record_progress(&batch.job, spent.1).await
         {
             tracing::warn!(instance = %id, "cannot record the progress of an undo: {error}");
+        }
+        if response.next.is_none() {
+            Box::pin(self.require_imports_previewed(&instance, &request)).await?;
         }
         Ok(response)
     }

@@ -17,11 +17,9 @@ pub fn commands(undo: &str, outcome: &Outcome) -> Vec<String> {
     let is_large = outcome.done > MAX_UNDO_KEYS;
     let parts: Vec<&[u64]> = revisions.chunks(if is_large { REVISIONS_PER_UNDO } else { usize::MAX }).collect();
 
-    let recorded = outcome.recorded.as_ref().filter(|_| outcome.is_recorded());
-    let changes: Vec<Vec<String>> = match recorded {
-        Some((_, id)) => {
-            split_id(id, &parts).unwrap_or_else(|| vec![id.clone()]).into_iter().map(|id| vec![id]).collect()
-        }
+    let id = if outcome.is_uncertain { outcome.open_id.as_ref() } else { outcome.recorded.as_ref().map(|(_, id)| id) };
+    let changes: Vec<Vec<String>> = match id.filter(|_| outcome.is_recorded()) {
+        Some(id) => split_id(id, &parts).unwrap_or_else(|| vec![id.clone()]).into_iter().map(|id| vec![id]).collect(),
         None => parts.iter().map(|part| consecutive_runs(part)).collect(),
     };
 
@@ -63,6 +61,13 @@ mod tests {
         assert_eq!(commands("undo", &outcome([9, 5], "_all:import.7@5-12")), ["undo --change _all:import.7@5-12"]);
         assert_eq!(commands("undo", &outcome([], "_all:import.7@5")), ["undo --change _all:import.7@5"]);
         assert_eq!(commands("undo", &Outcome::default()), [""; 0]);
+    }
+
+    #[test]
+    fn import_without_a_response_has_no_last_revision() {
+        let open_id = Some("_all:import.7@4-end".to_owned());
+        let lost = Outcome { is_uncertain: true, open_id, ..outcome([5], "_all:import.7@5") };
+        assert_eq!(commands("undo", &lost), ["undo --change _all:import.7@4-end"]);
     }
 
     #[test]

@@ -2,27 +2,31 @@
 
 use std::{
     sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        Mutex, Once, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     thread,
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
+    Action, RequestOf,
     actions::{DeleteEtcdKeyRequest, RecordEtcdKeyImportRequest, SetEtcdKeyRequest},
-    structures::{EtcdImportedKeys, EtcdKeyDeletion, EtcdKeyWrite},
+    structures::{EtcdImportedKeys, EtcdKeyBasis, EtcdKeyDeletion, EtcdKeyWrite},
 };
+use cetcd_client::Reply;
 use cetcd_cluster::{
     edit::CompareAndSwap,
-    import::{Imported, Transactions},
+    import::{Report, Transactions},
 };
 use etcd_client::{Compare, CompareOp, ResponseHeader, Txn, TxnOp, TxnResponse};
 use tokio::sync::mpsc::{self, UnboundedSender};
 
 use super::super::{
     MAX_RESPONSE_BYTES,
+    basis::{Basis, Replaced, only_if_replaced},
     connection::simplify_error,
     direct::DirectSession,
     route,
@@ -43,6 +47,9 @@ const MAX_PART_KEYS: usize = 2000;
 const PREFERRED_PARTS: usize = 20;
 /// The largest response for several keys. Their values in the cluster may be much larger than those in the file.
 const BATCH_RESPONSE_BYTES: usize = 16 << 20;
+/// How long a part waits for a task that began during the import, such as a resize.
+const TASK_TIMEOUT: Duration = Duration::from_mins(10);
+const TASK_POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The result of sending some or all parts.
 #[derive(Default)]
@@ -59,12 +66,14 @@ pub struct Outcome {
     pub has_unrecorded: bool,
     /// Whether a failed request may have written further keys.
     pub is_uncertain: bool,
+    /// The ID that selects every write which the service was told of, including those without a response.
+    pub open_id: Option<String>,
     /// The first reason why the import stopped.
     pub error: Option<anyhow::Error>,
 }
 
 impl Outcome {
-    fn failed(error: anyhow::Error) -> Self {
+    pub fn failed(error: anyhow::Error) -> Self {
         Self { error: Some(error), ..Self::default() }
     }
 
@@ -75,14 +84,22 @@ impl Outcome {
         !self.has_unrecorded && recorded_keys >= self.done as u64
     }
 
-    fn absorb(&mut self, part: Self) {
+    /// Whether the cluster has lost the history that the import was written to, or is about to.
+    pub fn is_replaced(&self) -> bool {
+        self.error.as_ref().is_some_and(anyhow::Error::is::<Replaced>)
+    }
+
+    pub fn absorb(&mut self, part: Self) {
+        let is_replaced = part.is_replaced();
         self.done += part.done;
         self.revisions.extend(part.revisions);
         self.changed.extend(part.changed);
         self.recorded = self.recorded.take().max(part.recorded);
         self.has_unrecorded |= part.has_unrecorded;
         self.is_uncertain |= part.is_uncertain;
-        self.error = self.error.take().or(part.error);
+
+        // A replaced history also explains any other failure.
+        self.error = if is_replaced { part.error } else { self.error.take().or(part.error) };
     }
 }
 
@@ -122,18 +139,70 @@ pub struct Sender<'a> {
     /// The instance's ID.
     id: &'a str,
     /// Set if the route is direct.
-    session: Option<DirectSession>,
+    session: Option<&'a DirectSession>,
+    /// The history of the preview.
+    basis: Basis,
+    /// The highest revision that was written.
+    revision: AtomicU64,
     /// The `ImportId` of all requests.
     number: u64,
+    /// The start of a command to print before the first write, such as `cetcd undo shop`.
+    undo: Option<String>,
+    undo_printed: Once,
+    wait_printed: Once,
     is_stopping: AtomicBool,
     /// Set once the service has failed to record a part. The user may lack that permission.
     has_recording_failed: AtomicBool,
 }
 
 impl<'a> Sender<'a> {
-    pub fn new(client: &'a Client, id: &'a str, session: Option<DirectSession>) -> Self {
-        let number = rand::random_range(100_000_000..1_000_000_000);
-        Self { client, id, session, number, is_stopping: false.into(), has_recording_failed: false.into() }
+    pub fn new(
+        client: &'a Client,
+        id: &'a str,
+        session: Option<&'a DirectSession>,
+        basis: Basis,
+        undo: Option<String>,
+    ) -> Self {
+        Self {
+            client,
+            id,
+            session,
+            basis,
+            revision: 0.into(),
+            number: rand::random_range(100_000_000..1_000_000_000),
+            undo,
+            undo_printed: Once::new(),
+            wait_printed: Once::new(),
+            is_stopping: false.into(),
+            has_recording_failed: false.into(),
+        }
+    }
+
+    fn open_id(&self) -> String {
+        format!("_all:import.{}@{}-end", self.number, self.basis.revision.max(1) + 1)
+    }
+
+    /// A command that is killed cannot print its undo afterwards.
+    fn print_undo_once(&self) {
+        let Some(undo) = &self.undo else { return };
+        self.undo_printed.call_once(|| {
+            inform!(self.client.ui(), "If this is interrupted, undo it with: {undo} --change {}", self.open_id());
+        });
+    }
+
+    fn note_recording_failure(&self) {
+        if !self.has_recording_failed.swap(true, Ordering::Relaxed) && self.undo_printed.is_completed() {
+            inform!(
+                self.client.ui(),
+                "warning: the service has stopped recording this import, so that undo is incomplete."
+            );
+        }
+    }
+
+    fn based_on(&self) -> Option<EtcdKeyBasis> {
+        let mut basis = self.basis.clone();
+        basis.observe(None, self.revision.load(Ordering::Relaxed));
+        basis.parameter(true)
     }
 
     /// Makes the `total` planned changes. After a failure or a signal, it waits for the parts that are being sent, so
@@ -181,18 +250,14 @@ impl<'a> Sender<'a> {
         if is_interrupted && outcome.done + outcome.changed.len() < total {
             outcome.absorb(Outcome::failed(anyhow!("it was interrupted")));
         }
-        // The service has also recorded the writes of a request that failed half-way, or whose response was lost.
-        if outcome.is_uncertain {
-            let recorded = self.record(&Imported::default());
-            outcome.absorb(Outcome { recorded, ..Outcome::default() });
-        }
+        outcome.open_id = Some(self.open_id());
         Ok(outcome)
     }
 
     fn work(&self, feed: &Mutex<Feed<'_>>, results: &UnboundedSender<Outcome>) {
         while !self.is_stopping.load(Ordering::Relaxed) {
             let part = feed.lock().unwrap_or_else(PoisonError::into_inner).take_part();
-            let outcome = match (part, &self.session) {
+            let outcome = match (part, self.session) {
                 (Ok(part), _) if part.is_empty() => return,
                 (Ok(part), Some(session)) => self.send_directly(session, &part),
                 (Ok(part), None) => self
@@ -201,6 +266,7 @@ impl<'a> Sender<'a> {
                 (Err(error), _) => Outcome::failed(error),
             };
 
+            self.revision.fetch_max(outcome.revisions.last().copied().unwrap_or(0), Ordering::Relaxed);
             self.is_stopping.fetch_or(outcome.error.is_some(), Ordering::Relaxed);
             if results.send(outcome).is_err() {
                 return;
@@ -209,14 +275,20 @@ impl<'a> Sender<'a> {
     }
 
     fn send_to_api(&self, part: &[CompareAndSwap]) -> Result<Outcome> {
+        self.print_undo_once();
         let imported = self.request(part)?.context("the server did not report the outcome")?;
         let changed = imported.skipped_keys.iter().map(|key| STANDARD.decode(key)).collect::<Result<Vec<_>, _>>();
         let changed = changed.context("the server sent a malformed key")?;
 
+        let has_unrecorded = imported.change_id.is_none() && !imported.revisions.is_empty();
+        if has_unrecorded {
+            self.note_recording_failure();
+        }
+
         Ok(Outcome {
             done: part.len().saturating_sub(changed.len()),
             changed,
-            has_unrecorded: imported.change_id.is_none() && !imported.revisions.is_empty(),
+            has_unrecorded,
             recorded: imported.change_id.map(|id| (imported.key_count, id)),
             revisions: imported.revisions,
             ..Outcome::default()
@@ -237,9 +309,10 @@ impl<'a> Sender<'a> {
                 mod_revision: Some(first.mod_revision),
                 other_keys: Some(others.iter().map(deletion).collect()),
                 import_id: Some(self.number),
+                based_on: self.based_on(),
                 ..Default::default()
             };
-            return Ok(route::send(self.client, &request)?.imported.clone());
+            return Ok(self.send_after_task(&request)?.imported.clone());
         };
 
         let write = |one: &CompareAndSwap| EtcdKeyWrite {
@@ -254,57 +327,104 @@ impl<'a> Sender<'a> {
             mod_revision: Some(first.mod_revision),
             other_keys: Some(others.iter().map(write).collect()),
             import_id: Some(self.number),
+            based_on: self.based_on(),
             ..Default::default()
         };
-        Ok(route::send(self.client, &request)?.imported.clone())
+        Ok(self.send_after_task(&request)?.imported.clone())
+    }
+
+    /// The API takes no writes during a task. Waits for that, unless it replaces the history.
+    fn send_after_task<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
+        let began = Instant::now();
+        loop {
+            let result = route::retry_if_rate_limited(|| self.client.call(request));
+            let may_wait = began.elapsed() < TASK_TIMEOUT && !self.is_stopping.load(Ordering::Relaxed);
+            if !may_wait || !result.as_ref().is_err_and(route::is_refused_for_task) {
+                return result.map_err(route::explain_failure);
+            }
+
+            self.basis.clone().check(self.client, self.id).or_else(only_if_replaced)?;
+            self.wait_printed
+                .call_once(|| inform!(self.client.ui(), "Waiting for a task that is changing the instance."));
+            thread::park_timeout(TASK_POLL_INTERVAL);
+        }
     }
 
     fn send_directly(&self, session: &DirectSession, part: &[CompareAndSwap]) -> Outcome {
         let mut transactions = Transactions::new(part);
-        let error = loop {
-            let Some(changes) = transactions.pop() else { break None };
-            match session.compare_and_swap(changes) {
-                Ok(revision) => transactions.settle(changes, revision),
-                Err(error) => {
-                    if !transactions.retry_smaller(changes, &error.to_string()) {
-                        break Some(error);
-                    }
-                }
-            }
-        };
+        let mut outcome = Outcome::default();
+        let sent = self.send_transactions(session, &mut transactions, &mut outcome);
+        let recorded = self.record(transactions.finish(), &mut outcome);
 
         let imported = transactions.imported;
-        let has_written = !imported.revisions.is_empty();
-        let recorded = if has_written { self.record(&imported) } else { None };
-        Outcome {
-            done: usize::try_from(imported.created + imported.updated + imported.deleted).unwrap_or(part.len()),
-            revisions: imported.revisions,
-            changed: imported.skipped,
-            has_unrecorded: has_written && recorded.is_none(),
-            recorded,
-            is_uncertain: error.is_some(),
-            error,
+        outcome.done = usize::try_from(imported.created + imported.updated + imported.deleted).unwrap_or(part.len());
+        outcome.revisions = imported.revisions;
+        outcome.changed = imported.skipped;
+        for error in [sent.err(), recorded.err()].into_iter().flatten() {
+            outcome.absorb(Outcome::failed(error));
+        }
+        outcome
+    }
+
+    fn send_transactions(
+        &self,
+        session: &DirectSession,
+        transactions: &mut Transactions<'_>,
+        outcome: &mut Outcome,
+    ) -> Result<()> {
+        // The service may not be there to check the history.
+        session.check_history()?;
+        loop {
+            if let Some(report) = transactions.announce() {
+                self.record(report, outcome)?;
+            }
+            let Some(changes) = transactions.pop() else { return Ok(()) };
+
+            match session.compare_and_swap(changes) {
+                Ok(revision) => transactions.settle(changes, revision),
+                Err(error) if transactions.retry_smaller(changes, &error.to_string()) => {}
+                Err(error) => {
+                    outcome.is_uncertain = true;
+                    outcome.has_unrecorded |= self.has_recording_failed.load(Ordering::Relaxed);
+                    return Err(error);
+                }
+            }
         }
     }
 
-    /// Adds revisions to the service's record of the import. Returns the number of its keys so far, and its ID.
-    fn record(&self, imported: &Imported) -> Option<(u64, String)> {
-        if self.has_recording_failed.load(Ordering::Relaxed) {
-            return None;
+    /// Adds a report to the service's record of the import. Fails only if the import must stop.
+    fn record(&self, Report { written, sending, settled }: Report, outcome: &mut Outcome) -> Result<()> {
+        let has_written = !written.revisions.is_empty();
+        let needs_record = has_written || !sending.is_empty();
+        if self.has_recording_failed.load(Ordering::Relaxed) || (!needs_record && settled.is_empty()) {
+            outcome.has_unrecorded |= has_written;
+            return Ok(());
         }
         let request = RecordEtcdKeyImportRequest {
             instance_id: self.id.to_owned(),
             import_id: self.number,
-            revisions: Some(imported.revisions.clone()),
-            created_count: Some(imported.created),
-            updated_count: Some(imported.updated),
-            deleted_count: Some(imported.deleted),
+            revisions: Some(written.revisions),
+            created_count: Some(written.created),
+            updated_count: Some(written.updated),
+            deleted_count: Some(written.deleted),
+            sending: Some(sending),
+            settled: Some(settled),
+            based_on: self.based_on(),
         };
 
-        let reply = route::send(self.client, &request).ok();
-        let recorded = reply.and_then(|reply| reply.change_id.clone().map(|id| (reply.key_count, id)));
-        self.has_recording_failed.fetch_or(recorded.is_none(), Ordering::Relaxed);
-        recorded
+        let reply = match route::send(self.client, &request) {
+            Err(error) if error.is::<Replaced>() => return Err(error),
+            reply => reply.ok(),
+        };
+        if let Some((keys, id)) = reply.as_ref().and_then(|reply| Some((reply.key_count, reply.change_id.clone()?))) {
+            outcome.recorded = Some((keys, id));
+            self.print_undo_once();
+        } else if needs_record {
+            outcome.has_unrecorded |= has_written;
+            self.note_recording_failure();
+        }
+        ensure!(!reply.is_some_and(|reply| reply.undone), "it is being undone, so it writes no further keys");
+        Ok(())
     }
 }
 
@@ -312,7 +432,7 @@ impl DirectSession {
     pub(super) fn transact(&self, txn: Txn, keys: usize) -> Result<TxnResponse> {
         let limit = if keys > 1 { BATCH_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES };
         let mut kv = self.etcd.kv_client().max_decoding_message_size(limit);
-        self.runtime.block_on(kv.txn(txn)).map_err(simplify_error)
+        self.in_same_history(|| self.runtime.block_on(kv.txn(txn)).map_err(simplify_error), TxnResponse::header)
     }
 
     /// Returns the revision of the changes, or `None` if a key has changed and nothing was written.

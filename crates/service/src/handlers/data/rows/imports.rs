@@ -24,12 +24,12 @@ impl PageBuilder<'_> {
     ) -> Option<EtcdChange> {
         let ChangeFilter::Import(number) = row.id.only else { return Some(change) };
         let Some(import) = self.imports.get(&self.histories.branch, number) else { return Some(change) };
-        let whole = change_id(import);
-        let id = whole.to_string();
+        let Some(id) = change_id(import).map(|id| id.to_string()) else { return Some(change) };
+        let (first_revision, last_revision) = import.bounds();
 
         // With a filter, an earlier page may have left out the import's later writes.
         let is_filtered = self.filter.is_some() || self.min_deletions.is_some() || self.period != Period::default();
-        let is_on_earlier_page = !is_filtered && listed_from.is_some_and(|revision| revision <= whole.last);
+        let is_on_earlier_page = !is_filtered && listed_from.is_some_and(|revision| revision <= last_revision);
         if is_on_earlier_page || self.response.changes.iter().any(|listed| listed.id == id) {
             return None;
         }
@@ -38,8 +38,8 @@ impl PageBuilder<'_> {
         let summary = if is_whole { summarize_row(row) } else { describe_totals(import) };
         Some(EtcdChange {
             id,
-            first_revision: whole.first,
-            last_revision: whole.last,
+            first_revision,
+            last_revision,
             summary: self.language.select(text!([summary], "import: {summary}", "导入：{summary}")),
             created_count: change.created_count.max(import.created),
             updated_count: change.updated_count.max(import.updated),

@@ -1,6 +1,7 @@
 //! Finds the writes that the ID of a change names.
 
 use std::{
+    collections::BTreeSet,
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
@@ -45,8 +46,9 @@ pub(in super::super) fn parse_change_id(parameter: &str, text: &str) -> Result<C
 }
 
 /// The writes in the range of an ID, also those of other changes.
-#[derive(Default)]
 pub(in super::super) struct RangeWrites<'a> {
+    /// The ID. If that was open, it ends at the import's last write.
+    pub id: ChangeId,
     /// Oldest first.
     pub writes: Vec<Write>,
     /// The places that they were read from, oldest first.
@@ -94,15 +96,26 @@ impl<'a> ChangeLookup<'a> {
         id: &ChangeId,
         max_bytes: usize,
     ) -> Result<Result<RangeWrites<'a>, ReadProgress>, Error> {
+        let mut unrecorded = BTreeSet::new();
+        let mut bounded = id.clone();
+        if let Some(number) = id.import_number() {
+            let import = self.imports.get(&self.histories.branch, number);
+            let import = import.ok_or_else(|| self.unknown_import_error(id))?;
+            unrecorded = match Box::pin(self.find_unconfirmed(id, import)).await? {
+                Ok(revisions) => revisions,
+                Err(progress) => return Ok(Err(progress)),
+            };
+            if id.is_open() {
+                bounded = self.close_import_id(id, import, &unrecorded)?;
+            }
+        }
+
+        let id = &bounded;
         if *self.source == Source::Cluster && self.cluster.is_some_and(|cluster| cluster.current < id.last) {
             return Err(self.unknown_change_error(id));
         }
-        if let ChangeFilter::Import(number) = id.only
-            && self.imports.get(&self.histories.branch, number).is_none()
-        {
-            return Err(self.unknown_import_error(id));
-        }
-        let (mut range, mut next) = (RangeWrites::default(), id.first);
+        let mut range = RangeWrites { id: id.clone(), writes: Vec::new(), stretches: Vec::new() };
+        let mut next = id.first;
         while next <= id.last {
             let stretch = match Box::pin(self.find_history_range(id, next)).await? {
                 Ok(stretch) => stretch,
@@ -120,6 +133,10 @@ impl<'a> ChangeLookup<'a> {
             range.writes.extend(read.writes);
             range.stretches.push(stretch);
             next = last + 1;
+        }
+
+        for write in range.writes.iter_mut().filter(|write| unrecorded.contains(&write.revision)) {
+            write.import = id.import_number();
         }
 
         // Only these forms of an ID can select a revision because it deletes a key with a lease, so only they need the
@@ -195,7 +212,7 @@ impl<'a> ChangeLookup<'a> {
 
     /// Finds a gapless range that contains `revision`, preferably in the index. A timeline that is not known to be the
     /// running cluster's own is used only if the cluster lacks the revision.
-    async fn find_history_range(
+    pub(super) async fn find_history_range(
         &self,
         id: &ChangeId,
         revision: u64,
@@ -254,14 +271,14 @@ impl<'a> ChangeLookup<'a> {
         let (instance, before) = (self.instance, id.first - 1);
         refusal!(
             ResourceNotFound,
-            "cetcd has no record of the import {id}. It is too old, it was made before a restore, or the store is down. \
-             `cetcd undo {instance} --prefix PREFIX --to {before}` returns a prefix to its state before the import.",
-            "cetcd 没有导入 {id} 的记录：它过于久远、发生在某次恢复之前，或存储暂时不可用。\
+            "cetcd has no record of the import {id}. It wrote nothing, it is too old, it was made before a restore, or the \
+             store is down. `cetcd undo {instance} --prefix PREFIX --to {before}` returns a prefix to its state before the import.",
+            "cetcd 没有导入 {id} 的记录：它没有写入任何键、过于久远、发生在某次恢复之前，或存储暂时不可用。\
              `cetcd undo {instance} --prefix PREFIX --to {before}` 可让某个前缀回到导入之前的状态。"
         )
     }
 
-    fn history_gap_error(&self, id: &ChangeId, revision: u64) -> Error {
+    pub(super) fn history_gap_error(&self, id: &ChangeId, revision: u64) -> Error {
         let instance = self.instance;
         refusal!(
             OperationDenied,

@@ -48,14 +48,14 @@ pub(super) async fn resolve_change_ids(
 
         room = room.saturating_sub(selected.iter().map(|write| write.estimated_bytes()).sum());
         included.extend(selected.iter().map(|write| write.revision));
-        spans.extend(Span::from_change(id, &range.writes));
+        spans.extend(Span::from_change(&range.id, &range.writes));
         notes.push(notes::change_start(id, first));
         if matches!(id.only, ChangeFilter::Burst { .. }) {
             notes.extend(context::burst_notes(lookup.instance, id, &range.writes));
         }
 
         if number < MAX_NEIGHBOURS
-            && let Some(around) = Box::pin(lookup.surrounding_writes(id, &range)).await
+            && let Some(around) = Box::pin(lookup.surrounding_writes(&range.id, &range)).await
         {
             surrounded.push(ChangeWithNeighbours { first: first.clone(), last: last.clone(), around });
         }

@@ -33,6 +33,7 @@ pub(super) fn apply_request_from_preview(request: &DescribeEtcdUndoRequest) -> U
         timeline: request.timeline,
         revision: request.revision.unwrap_or(0),
         preview_revision: request.preview_revision.unwrap_or(0),
+        based_on: None,
     }
 }
 

@@ -168,7 +168,10 @@ impl Histories {
             return self.source_for_revision(timeline, 0);
         }
         let mut sources = Vec::new();
-        for revision in ids.iter().flat_map(|id| [id.first, id.last]) {
+        // The record of an import names its branch, and is used only while the cluster is on that.
+        let of_any_branch = ids.iter().filter(|id| id.import_number().is_none());
+        sources.extend(ids.iter().find_map(ChangeId::import_number).map(|_| Source::Cluster));
+        for revision in of_any_branch.flat_map(|id| [id.first, id.last]) {
             for source in self.branches.choose_source(revision).map_or_else(|all| all, |one| vec![one]) {
                 // A snapshot has no list of changes, but the ID may have been listed before the restore.
                 sources.extend((!sources.contains(&source)).then_some(source));

@@ -140,6 +140,9 @@ impl Service {
         time: Option<&str>,
         known: &mut PollState,
     ) -> Result<ReadyOrProgress<ResolvedUndo>, Error> {
+        if !is_pinned_to_preview(undo) && known.head.is_none() {
+            Box::pin(self.await_import_requests(instance, undo)).await;
+        }
         let (cluster, cluster_id) = self.cluster_for_undo(&instance.id, through).await?;
         let cluster = LiveCluster { current: known.pin_revision(cluster_id, cluster.current), ..cluster };
         let selection = parameters::parse_selection(undo, cluster).await?;
