@@ -33,6 +33,7 @@ import type {
   EtcdImport,
   EtcdImportedKeys,
   EtcdKey,
+  EtcdKeyBasis,
   EtcdKeyChange,
   EtcdKeyDeletion,
   EtcdKeyDifference,
@@ -461,6 +462,7 @@ export interface DeleteEtcdKeyRequest {
   AllKeys?: boolean | null
   OtherKeys?: EtcdKeyDeletion[] | null
   ImportId?: number | null
+  BasedOn?: EtcdKeyBasis | null
   DryRun?: boolean | null
 }
 
@@ -939,6 +941,7 @@ export interface DescribeEtcdKeysRequest {
   Revision?: number | null
   Packed?: boolean | null
   FolderOffset?: number | null
+  BasedOn?: EtcdKeyBasis | null
 }
 
 export interface DescribeEtcdKeysResponse {
@@ -949,6 +952,7 @@ export interface DescribeEtcdKeysResponse {
   Searched?: number | null
   Next?: string | null
   Revision: number
+  Branch?: string | null
   Writable: boolean
   RequestId: string
 }
@@ -1242,6 +1246,7 @@ export interface DescribeEtcdUndoResponse {
   Revision: number
   Timeline?: string | null
   PreviewRevision: number
+  Branch?: string | null
   Changes: EtcdKeyUndo[]
   Summary?: EtcdUndoSummary | null
   RequestId: string
@@ -1878,12 +1883,16 @@ export interface RecordEtcdKeyImportRequest {
   CreatedCount?: number | null
   UpdatedCount?: number | null
   DeletedCount?: number | null
+  Sending?: string[] | null
+  Settled?: string[] | null
+  BasedOn?: EtcdKeyBasis | null
   DryRun?: boolean | null
 }
 
 export interface RecordEtcdKeyImportResponse {
   ChangeId?: string | null
   KeyCount: number
+  Undone: boolean
   RequestId: string
 }
 
@@ -2069,6 +2078,7 @@ export interface SetEtcdKeyRequest {
   TtlSeconds?: number | null
   OtherKeys?: EtcdKeyWrite[] | null
   ImportId?: number | null
+  BasedOn?: EtcdKeyBasis | null
   DryRun?: boolean | null
 }
 
@@ -2201,6 +2211,7 @@ export interface UndoEtcdKeysRequest {
   Timeline?: string | null
   Revision: number
   PreviewRevision: number
+  BasedOn?: EtcdKeyBasis | null
   DryRun?: boolean | null
 }
 

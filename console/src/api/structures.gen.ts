@@ -350,6 +350,12 @@ export interface EtcdKey {
   Object?: EtcdKubernetesObject | null
 }
 
+export interface EtcdKeyBasis {
+  Branch: string
+  Revision: number
+  Lasting?: boolean | null
+}
+
 export interface EtcdKeyChange {
   Time: string
   NotBefore: string

@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"6f05f276333c1ddfbdf607f4fc6edbbe""#,
+        etag: r#"W/"6bbe78f8baee0ee7701e4dca63f7cd01""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"ad0b524e7cff323bf56b16eee2c92586""#,
+        etag: r#"W/"58e5a2372043ba490bdb6acd5e8ce6d5""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

@@ -23,6 +23,7 @@ export const keys = {
   'folder.notText': 'The file is not UTF-8 text. Save it as UTF-8.',
   'folder.partial': 'The file has only some of the keys that matched. Run `etcdctl get` again without `--limit`.',
   'folder.previewed': '{create} to create, {update} to update, {unchanged} unchanged, {skip} skipped.',
+  'folder.replaced': 'The import failed, and any of the keys that it wrote may be lost. Preview it again to see which are missing.',
   'folder.rest': 'Preview the rest',
   'folder.tooMany': 'The console handles up to {count} keys and 64 MiB at once. Use `cetcd kv` for more.',
   'folder.twice': 'A key appears twice, with different values or leases:',

@@ -25,6 +25,7 @@ export const keys: Record<keyof typeof en, string> = {
   'folder.notText': '该文件不是 UTF-8 文本，请另存为 UTF-8。',
   'folder.partial': '该文件只包含部分匹配的键。请去掉 `--limit` 后重新执行 `etcdctl get`。',
   'folder.previewed': '将新建 {create} 个，更新 {update} 个；{unchanged} 个不变，跳过 {skip} 个。',
+  'folder.replaced': '导入失败，已写入的键可能已经丢失。请重新预览，查看缺少哪些键。',
   'folder.rest': '预览其余的键',
   'folder.tooMany': '控制台一次最多处理 {count} 个键、64 MiB 数据。更多数据请改用 `cetcd kv`。',
   'folder.twice': '以下键出现了两次，且值或租约不同：',

@@ -1,9 +1,11 @@
 // The requests of an undo.
 
+import { basisOf } from '../../api/basis'
 import { ApiError, call } from '../../api/client'
 import { pause } from '../../api/repeat'
 import type {
   DescribeEtcdUndoRequest,
+  EtcdKeyBasis,
   EtcdKeyUndo,
   EtcdReadProgress,
   EtcdUndoSummary,
@@ -33,6 +35,8 @@ export interface Preview extends Totals {
   /** The request that applies this preview. */
   request: UndoEtcdKeysRequest
   summary: EtcdUndoSummary
+  /** The history that the preview has read. */
+  basis: EtcdKeyBasis | undefined
 }
 
 export interface Applied extends Totals {
@@ -65,6 +69,7 @@ export async function* preview(
         rows: page.Changes.slice(0, MOST_ROWS),
         isComplete: true,
         summary,
+        basis: basisOf(page.Branch, page.PreviewRevision),
         request: {
           ...scope,
           Revision: page.Revision,
@@ -128,8 +133,9 @@ async function removedBy(request: UndoEtcdKeysRequest): Promise<EtcdKeyUndo[]> {
 }
 
 /** Writes the keys, puts back what a stopped deletion still removed, and checks that Kubernetes keeps its objects. */
-export async function* apply({ request, summary }: Preview): AsyncGenerator<Applied> {
-  let totals: Applied = yield* write(request, { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false })
+export async function* apply({ request, summary, basis: BasedOn }: Preview): AsyncGenerator<Applied> {
+  const nothing = { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false }
+  let totals: Applied = yield* write({ ...request, BasedOn }, nothing)
   yield totals
   if (summary.StopsDeletion || (summary.NeedsCheck && totals.count > 0)) {
     const applied = [request]
@@ -141,7 +147,7 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
       for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted })) again = step
       if (again && (request.ChangeIds || again.summary.RemainingCount > 0)) totals = { ...totals, last: again.summary }
       if (!again?.count) break
-      const { count, deleted } = yield* write(again.request, totals)
+      const { count, deleted } = yield* write({ ...again.request, BasedOn }, totals)
       totals = { ...totals, count, deleted }
       applied.push(again.request)
     }
@@ -150,7 +156,7 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
     const isContested = () => removed.some((one) => one.SkipReason === 'changed-again')
     // Soon after a deletion, the garbage collector may still have the objects in its queue.
     for (let rewrites = 0; removed.length > 0 && !isContested() && rewrites < REWRITES; rewrites++) {
-      for (const one of applied) for await (const _ of write(one, totals)) yield totals
+      for (const one of applied) for await (const _ of write({ ...one, BasedOn }, totals)) yield totals
       await settle()
       removed = await check()
     }

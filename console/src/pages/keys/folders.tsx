@@ -2,6 +2,7 @@
 
 import { useQuery } from '@tanstack/react-query'
 import { useEffect, useRef, useState } from 'react'
+import { basisOf, isReplaced } from '../../api/basis'
 import { call } from '../../api/client'
 import { useChange, useRefresh } from '../../api/queries'
 import { useT } from '../../i18n'
@@ -17,7 +18,7 @@ import { Button } from '../../ui/td'
 import { useShownInstance } from '../instance/context'
 import { decodeFile, fromFile, Refusal, toFile } from './file'
 import { printed, printedKey } from './names'
-import { batches, compare, FILE_BYTES, isWrite, readFolder, type Step, write } from './transfer'
+import { batches, compare, confirm, FILE_BYTES, isWrite, readFolder, type Step, write } from './transfer'
 import { encoded } from './value'
 
 const MOST_ROWS = 100
@@ -62,6 +63,7 @@ export function DeleteFolder({ prefix, onClose }: Props) {
         Key: encoded(prefix),
         AsPrefix: true,
         ModRevision: found.data?.Revision,
+        BasedOn: found.data && basisOf(found.data.Branch, found.data.Revision),
       })
     } catch (error) {
       await found.refetch()
@@ -154,11 +156,14 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
   const apply = async () => {
     await run(async (signal) => {
       setWritten(0)
+      let reached = 0
       for (const batch of batches(writes)) {
-        const changed = await write(id, batch, signal)
+        const { changed, revision } = await write(id, batch, reached, signal)
+        reached = revision
         setWritten((count = 0) => count + batch.length - changed.length)
         setSteps((all) => all?.map((one) => (changed.includes(one) ? { ...one, verdict: 'changed' } : one)))
       }
+      await confirm(id, writes, reached, signal)
     })
     void refresh()
   }
@@ -219,11 +224,19 @@ export function ImportKeys({ onClose }: Pick<Props, 'onClose'>) {
           )}
         </Field>
         {error !== undefined && !isStopped && <Problem error={error} />}
-        {isInterrupted && <Alert theme="warning" role="alert" message={t('folder.interrupted')} />}
-        {steps && (
+        {isInterrupted && (
+          <Alert
+            theme="warning"
+            role="alert"
+            message={t(isReplaced(error) ? 'folder.replaced' : 'folder.interrupted')}
+          />
+        )}
+        {steps && !isReplaced(error) && (
           <Alert
             role="status"
-            theme={skipped.length > 0 ? 'warning' : written === writes.length ? 'success' : 'info'}
+            theme={
+              skipped.length > 0 ? 'warning' : written === writes.length && !busy && !isInterrupted ? 'success' : 'info'
+            }
             message={
               written === undefined
                 ? t('folder.previewed', figures)

@@ -1,9 +1,10 @@
 // The requests that export and import keys.
 
+import { basisOf } from '../../api/basis'
 import { type ActionName, ApiError, call, type RequestOf, type ResponseOf } from '../../api/client'
 import { pause } from '../../api/repeat'
 import { CHANGES } from '../../api/services.gen'
-import type { EtcdKey } from '../../api/types'
+import type { EtcdKey, EtcdKeyBasis } from '../../api/types'
 import { given } from '../../ui/useForm'
 import { contentOf, Refusal, type Stored } from './file'
 import { printedKey, textOf } from './names'
@@ -25,6 +26,8 @@ export interface Step extends Stored {
   modRevision: number
   /** Makes all keys of the file one change in the history. */
   importId: number
+  /** The history that the preview has read. */
+  basis: EtcdKeyBasis | undefined
 }
 
 export const isWrite = ({ verdict }: Step) => verdict === 'create' || verdict === 'update'
@@ -47,11 +50,14 @@ async function patiently<A extends ActionName>(
   }
 }
 
-async function* pages(id: string, prefix: string, signal: AbortSignal) {
+/** All pages are from the history `basis`, or else from that of the first page. */
+async function* pages(id: string, prefix: string, signal: AbortSignal, basis?: EtcdKeyBasis) {
   let after: string | null | undefined = ''
+  let BasedOn = basis
   while (after != null) {
     const request = { InstanceId: id, Limit: PAGE, WithValues: true, ...given({ Prefix: prefix, After: after }) }
-    const page: ResponseOf<'DescribeEtcdKeys'> = await patiently('DescribeEtcdKeys', request, signal)
+    const page: ResponseOf<'DescribeEtcdKeys'> = await patiently('DescribeEtcdKeys', { ...request, BasedOn }, signal)
+    BasedOn ??= basisOf(page.Branch, page.Revision)
     yield page
     after = page.Next
   }
@@ -97,22 +103,25 @@ export async function compare(id: string, stored: Stored[], signal: AbortSignal)
   const keep = (keys: EtcdKey[] | null | undefined) => {
     for (const key of keys ?? []) current.set(key.Encoded, key)
   }
-  const { Count } = await patiently(
+  const { Count, Branch, Revision } = await patiently(
     'DescribeEtcdKeys',
     { InstanceId: id, Limit: 1, ...given({ Prefix: prefix }) },
     signal,
   )
+  const basis = basisOf(Branch, Revision)
   // Pages are faster, unless most of their keys are not in the file.
   if (Count <= 10 * stored.length) {
-    for await (const page of pages(id, prefix, signal)) keep(page.Keys)
+    for await (const page of pages(id, prefix, signal, basis)) keep(page.Keys)
   } else {
-    for (const { key } of stored) keep((await patiently('DescribeEtcdKeys', { InstanceId: id, Key: key }, signal)).Keys)
+    for (const { key } of stored) {
+      keep((await patiently('DescribeEtcdKeys', { InstanceId: id, Key: key, BasedOn: basis }, signal)).Keys)
+    }
   }
   // Steps that are compared again keep their number, so a resumed import stays one change.
   const importId = 100_000_000 + Math.floor(Math.random() * 900_000_000)
   return stored.map((one) => {
     const found = current.get(one.key)
-    return { importId, ...one, verdict: verdictOf(one, found), modRevision: found?.ModRevision ?? 0 }
+    return { importId, ...one, basis, verdict: verdictOf(one, found), modRevision: found?.ModRevision ?? 0 }
   })
 }
 
@@ -138,15 +147,32 @@ export function batches(steps: Step[]): Step[][] {
   return all
 }
 
-/** Writes a batch of keys. Returns those that were skipped, because they changed after the preview. */
-export async function write(id: string, batch: Step[], signal: AbortSignal): Promise<Step[]> {
+/** The history of a step's preview, up to the highest revision that the import has written. */
+const reached = (step: Step | undefined, revision: number) =>
+  step?.basis && { ...step.basis, Revision: Math.max(step.basis.Revision, revision), Lasting: true }
+
+/**
+ * Writes a batch of keys after the import has written up to `revision`. Returns the keys that were skipped, because they
+ * changed after the preview, and the highest revision so far.
+ */
+export async function write(id: string, batch: Step[], revision: number, signal: AbortSignal) {
   const [first, ...OtherKeys] = batch.map((step) => ({
     Key: step.key,
     Content: step.value,
     ModRevision: step.modRevision,
   }))
-  if (!first) return []
-  const request = { InstanceId: id, ...first, OtherKeys, ImportId: batch[0]?.importId }
-  const { Imported } = await patiently('SetEtcdKey', request, signal)
-  return batch.filter((step) => Imported?.SkippedKeys.includes(step.key))
+  if (!first) return { changed: [], revision }
+  const BasedOn = reached(batch[0], revision)
+  const request = { InstanceId: id, ...first, OtherKeys, ImportId: batch[0]?.importId, BasedOn }
+  const { Imported, Revision } = await patiently('SetEtcdKey', request, signal)
+  return {
+    changed: batch.filter((step) => Imported?.SkippedKeys.includes(step.key)),
+    revision: Math.max(revision, Revision ?? 0),
+  }
+}
+
+/** Fails if the history that the steps were written to has been replaced, or is about to be. */
+export async function confirm(id: string, [step]: Step[], revision: number, signal: AbortSignal) {
+  const BasedOn = reached(step, revision)
+  if (step && BasedOn) await patiently('DescribeEtcdKeys', { InstanceId: id, Key: step.key, BasedOn }, signal)
 }
