@@ -34,6 +34,9 @@ class Shop:
         self.id, described, self.files = made(server, version, directory, 1, name="shop")
         self.url = described["Endpoint"]
 
+    def call(self, action, **parameters):
+        return call(self.server, self.server.credentials(), action, InstanceId=self.id, **parameters)
+
     def client(self):
         client = Client(self.url, self.files)
         until("the instance serves", client.answers)
@@ -174,12 +177,22 @@ def test_undo_fails_if_it_spans_a_restore(shop):
     assert "may be lost" in said and "To continue" not in said
 
 
+def test_export_fails_if_its_pages_span_a_restore(shop):
+    cetcd(shop.server, *shop.importing("/paged/", 150, "v" * 60_000))
+    restore = shop.back_up()
+    arguments = ["kv", "export", "shop", "/paged/", "--dir", str(shop.directory / "paged")]
+    with held(shop, arguments, b"DescribeEtcdKeys", b'"BasedOn":{') as resume:
+        restore()
+        code, said = resume()
+    assert code == 1 and "was replaced" in said, said
+
+
 def test_request_based_on_a_replaced_history_is_refused(shop):
     def send(action, basis, **parameters):
-        return call(shop.server, shop.server.credentials(), action, InstanceId=shop.id, BasedOn=basis, **parameters).code
+        return shop.call(action, BasedOn=basis, **parameters).code
 
     restore = shop.back_up()
-    page = call(shop.server, shop.server.credentials(), "DescribeEtcdKeys", InstanceId=shop.id).response
+    page = shop.call("DescribeEtcdKeys").response
     basis = {"Branch": page["Branch"], "Revision": page["Revision"]}
     requests = {
         "DescribeEtcdKeys": {},
@@ -247,16 +260,23 @@ def test_first_undo_reverts_a_command_that_does_not_end(shop, route, stop):
     assert shop.keys(prefix) == {}
 
 
-def test_unconfirmed_transaction_is_told_from_a_similar_foreign_write(shop):
+@pytest.mark.parametrize("instance", ["shop", "archived"])
+def test_unconfirmed_transaction_is_told_from_a_similar_foreign_write(request, instance):
+    shop = request.getfixturevalue(instance)
+
     def digest(key, value):
         return hashlib.sha256(len(value).to_bytes(8) + key.encode()).hexdigest()[:16] + hashlib.sha256(value.encode()).hexdigest()[:4]
 
     sending = [digest(f"/lost/{name}", "new") for name in ("made", "foreign", "dropped")]
-    change = call(shop.server, shop.server.credentials(), "RecordEtcdKeyImport", InstanceId=shop.id, ImportId=8, Sending=sending).response["ChangeId"]
+    change = shop.call("RecordEtcdKeyImport", ImportId=8, Sending=sending).response["ChangeId"]
     assert "no key" in cetcd(shop.server, "undo", "shop", "--change", change, code=4)
     with shop.client() as client:
         client.put("/lost/foreign", "own")
         client.put("/lost/made", "new")
+        revision = client.put("/later", "1")
+    if instance == "archived":
+        cetcd(shop.server, "ctl", "shop", "--", "compaction", str(revision))
+        until("the archive has the writes", lambda: "/later" in cetcd(shop.server, "history", "shop", "/later"))
 
     cetcd(shop.server, "undo", "shop", "--change", change)
     assert shop.keys("/lost/") == {"/lost/foreign": "own"}
@@ -265,7 +285,7 @@ def test_unconfirmed_transaction_is_told_from_a_similar_foreign_write(shop):
 @pytest.mark.parametrize("route", ROUTES)
 def test_previews_change_nothing_and_are_audited_as_dry_runs(shop, route):
     def state():
-        revision = call(shop.server, shop.server.credentials(), "DescribeEtcdKeys", InstanceId=shop.id).response["Revision"]
+        revision = shop.call("DescribeEtcdKeys").response["Revision"]
         return revision, cetcd(shop.server, "audit", "list", "--changes", "--limit", "5", "-o", "json")
 
     prefix = f"/previewed-{route}/"

@@ -54,6 +54,10 @@ impl Basis {
         self.revision = self.revision.max(revision);
     }
 
+    pub fn is_known(&self) -> bool {
+        self.branch.is_some()
+    }
+
     /// The parameter `BasedOn`. With `is_lasting`, a restore that is still under way counts too.
     pub fn parameter(&self, is_lasting: bool) -> Option<EtcdKeyBasis> {
         let branch = self.branch.clone()?;
@@ -75,7 +79,7 @@ impl Basis {
 
     /// Checks that the history is still the cluster's, and that nothing is about to replace it.
     pub fn check(&mut self, client: &Client, id: &str) -> Result<()> {
-        if self.branch.is_some() { self.probe(client, id, true) } else { Ok(()) }
+        if self.is_known() { self.probe(client, id, true) } else { Ok(()) }
     }
 
     /// Like [`Self::check`], after the last write of a change. It waits while the service or the cluster is down.

@@ -201,10 +201,19 @@ fn write(
 
 /// A direct connection can confirm the history by itself, so it does not wait for the service.
 fn confirm_history(client: &Client, id: &str, basis: &mut Basis, sessions: &[&DirectSession]) -> Result<()> {
-    let Some(session) = sessions.first() else { return basis.confirm(client, id) };
-    basis.check(client, id).or_else(only_if_replaced)?;
-    sessions.iter().skip(1).try_for_each(|other| other.check_history().or_else(only_if_replaced))?;
-    session.check_history()
+    if sessions.is_empty() {
+        return basis.confirm(client, id);
+    }
+    if basis.is_known() {
+        match basis.check(client, id) {
+            Ok(()) => return Ok(()),
+            Err(error) => only_if_replaced(error)?,
+        }
+    }
+
+    // The first request after a member's restart can fail on the old connection.
+    let check = |session: &&DirectSession| session.check_history().or_else(|_| session.check_history());
+    sessions.iter().try_for_each(check)
 }
 
 fn undo_command(import: &Import) -> String {

@@ -169,7 +169,7 @@ impl<'a> HostedReader<'a> {
         let session = DirectSession::open(self.client, self.purpose, detour)?;
 
         // The session notices a restore only after its first response, so the service vouches for the time before it.
-        if self.basis.parameter(false).is_some() {
+        if self.basis.is_known() {
             session.check_history()?;
             self.basis.probe(self.client, &self.instance.instance_id, false)?;
         }
