@@ -195,6 +195,17 @@ impl Client {
         self.restore(source, name, Some(target)).await
     }
 
+    /// Restores the newest data into a new instance with one member.
+    pub(crate) async fn copy_latest(&self, source: &InstanceId) -> Result<InstanceId, Error> {
+        let request = api::RestoreEtcdSnapshotRequest {
+            instance_id: source.to_string(),
+            latest: Some(true),
+            new_instance: Some(EtcdRestoreTarget { name: "copy".to_owned(), size: Some(1), ..Default::default() }),
+            ..Default::default()
+        };
+        parse_instance_id(&self.call::<api::RestoreEtcdSnapshot>(request).await?.instance_id)
+    }
+
     /// Deletes an instance. Succeeds if the instance is already gone.
     pub async fn delete(&self, id: &InstanceId) -> Result<(), Error> {
         let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };

@@ -9,7 +9,7 @@ use std::{
     net::SocketAddr,
 };
 
-use cetcd_core::{InstanceId, base::quorum::quorum};
+use cetcd_core::{InstanceId, base::quorum::quorum, security::users::StoredUser};
 use cetcd_rules::cluster::membership::founder_id;
 
 use crate::host::{DataDirectory, Host, Member, ProcessState};
@@ -33,6 +33,8 @@ pub(crate) struct Cluster {
     pub auth: bool,
     /// The password of the user root, if it has one.
     pub root_password: Option<String>,
+    /// The users other than root.
+    pub users: BTreeMap<String, StoredUser>,
     /// CORRUPT is raised.
     pub corrupt: bool,
     /// When each write was acknowledged, by time.
@@ -94,6 +96,7 @@ impl Cluster {
             alarms: BTreeSet::new(),
             auth: false,
             root_password: None,
+            users: BTreeMap::new(),
             corrupt: false,
             history: Vec::new(),
             version: crate::downgrade::ClusterVersion::default(),
@@ -270,7 +273,10 @@ impl Host {
     fn replicate_write(&mut self, id: &InstanceId, now: i64) {
         let is_closed = self.being_deleted.contains(id) && !self.routes.contains_key(id);
         let is_emptied = self.recovering.contains(id) && self.routes.get(id).is_none_or(|one| one.backends.is_empty());
-        let has_clients = (!is_closed || self.clients_bypass_endpoint) && !is_emptied;
+        let is_reachable = self.owner.is_none()
+            || self.routes.get(id).is_some_and(|route| !route.backends.is_empty())
+            || self.has_source(id);
+        let has_clients = (!is_closed || self.clients_bypass_endpoint) && !is_emptied && is_reachable;
         let Some(cluster) = self.clusters.get_mut(id) else { return };
         let before = cluster.acknowledged;
         let next = before + u64::from(has_clients);
@@ -303,6 +309,9 @@ impl Host {
         {
             cluster.acknowledged = next;
             cluster.history.push((now, next));
+            if let Some(owner) = self.owner.as_mut().filter(|_| has_clients) {
+                owner.record_write(id, cluster);
+            }
         }
     }
 

@@ -92,6 +92,8 @@ pub(crate) struct Host {
     pub clients_bypass_endpoint: bool,
     /// The instances in a forced recovery. They get no writes while their endpoint has no backends.
     pub recovering: BTreeSet<InstanceId>,
+    /// The owner's writes and users, in scenarios that model them.
+    pub owner: Option<crate::crossings::model::OwnerModel>,
     pub violations: Vec<String>,
     /// No event is due before this time. 0 if that is unknown.
     pub quiet_until: i64,
@@ -429,6 +431,9 @@ impl Host {
         }
         let mut anew = Cluster::from_founders(cluster, founders);
         anew.acknowledged = index;
+        if let Some(owner) = &self.owner {
+            owner.restore_access(&mut anew);
+        }
         if let Some(replaced) = self.clusters.insert(instance.clone(), anew) {
             self.replaced.clusters.insert(replaced.id, replaced);
         }

@@ -30,6 +30,7 @@ mod by_hand;
 mod client;
 mod cluster;
 mod copies;
+pub mod crossings;
 pub mod dead_ends;
 pub mod deletions;
 pub mod divergence;

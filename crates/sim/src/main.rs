@@ -17,6 +17,10 @@
 //! - `--archives`: weeks of an archive
 //! - `--planned`: reboots and new pods
 //! - `--sickness`: slow disks and failing links
+//! - `--crossings`: one long operation during another
+//!
+//! `--crossing CASE [--trace]` runs one scripted crossing. `--crossing OPERATION` runs all those that begin with that
+//! operation, and `--crossing all` runs the whole table.
 
 use std::{
     fmt::Debug,
@@ -28,6 +32,7 @@ use std::{
 
 use cetcd_sim::{
     PlantedFlaw, archives, attached_upkeep,
+    crossings::{self, Case, Operation},
     dead_ends::{self, PlantedBug},
     deletions, divergence, jobs, migration, planned, replicas,
     scenario::{self, Options},
@@ -35,7 +40,7 @@ use cetcd_sim::{
     sickness, storage, unmanaged, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --advice A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --attached-upkeep A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --advice A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --attached-upkeep A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B | --crossings A..B | --crossing CASE [--trace] | --crossing OPERATION | --crossing all";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -69,6 +74,7 @@ fn main() -> ExitCode {
             }
             "--planned" => return run_seeds(seeds, "planned stops", planned::run),
             "--sickness" => return run_seeds(seeds, "sick members", sickness::run),
+            "--crossings" => return run_seeds(seeds, "crossed operations", crossings::run),
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             "--divergence" => {
                 return run_seeds(seeds, "diverging members", |seed, counts| {
@@ -99,6 +105,12 @@ fn main() -> ExitCode {
         }
     }
     let (seeds, trace) = match words.as_slice() {
+        ["--crossing", "all"] => return walk_crossings(&Operation::ALL),
+        ["--crossing", row] if let Some(first) = Operation::ALL.into_iter().find(|first| first.name() == *row) => {
+            return walk_crossings(&[first]);
+        }
+        ["--crossing", case] => return run_crossing(case, false),
+        ["--crossing", case, "--trace"] => return run_crossing(case, true),
         ["--seed", seed] => (parse_single_seed(seed), false),
         ["--seed", seed, "--trace"] | ["--trace", "--seed", seed] => (parse_single_seed(seed), true),
         ["--seeds", range] => (parse_seed_range(range), false),
@@ -109,6 +121,45 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     if trace { trace_scenario(seeds.start) } else { run_scenarios(seeds) }
+}
+
+fn run_crossing(case: &str, prints_trace: bool) -> ExitCode {
+    let case: Case = match case.parse() {
+        Ok(case) => case,
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::from(2);
+        }
+    };
+
+    let mut counts = crossings::Counts::default();
+    let (outcome, trace) = case.run(&mut counts);
+    if prints_trace {
+        print_lines(&trace);
+    }
+    if let Err(failure) = outcome {
+        eprintln!("{failure}");
+        return ExitCode::FAILURE;
+    }
+    eprintln!("{case}: no violation; {counts:?}");
+    ExitCode::SUCCESS
+}
+
+/// Runs the table of crossings for these first operations, and prints the failures after each row.
+fn walk_crossings(firsts: &[Operation]) -> ExitCode {
+    let mut counts = crossings::Counts::default();
+    let mut failed = 0;
+    for &first in firsts {
+        for &size in first.sizes() {
+            let failures = crossings::walk(size, first, &mut counts);
+            eprintln!("{} on {size} members: {} failed", first.name(), failures.len());
+            print_lines(&failures);
+            failed += failures.len();
+        }
+    }
+
+    eprintln!("{failed} crossings failed; the others: {counts:?}");
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn trace_scenario(seed: u64) -> ExitCode {

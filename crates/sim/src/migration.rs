@@ -130,14 +130,20 @@ pub(crate) fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -
 /// A world with a source, in which a migration has just been accepted.
 fn begin(seed: u64) -> Result<Scenario, String> {
     let sim = Sim::new(seed, PlantedFlaw::None, false);
-    let world = sim.world();
-    let id = InstanceId::generate(world.entropy.as_ref());
+    let id = InstanceId::generate(sim.world().entropy.as_ref());
     let (source_size, size) =
         sim.state().rng.pick(&[(1_u8, 1_u8), (1, 3), (3, 1), (3, 3), (3, 3), (3, 5)]).unwrap_or((3, 3));
-    let ca = world.issuer.create_ca("source", world.clock.now()).map_err(error_text)?;
-    start_source(&sim, &id, source_size, &ca)?;
+    accept(&sim, &id, source_size, size)?;
+    Ok(Scenario::for_instance(sim, id))
+}
 
-    let cluster = sim.state().host.clusters[&id].clone();
+/// Starts a source, and writes the records of its migration to `size` hosted members.
+pub(crate) fn accept(sim: &Sim, id: &InstanceId, source_size: u8, size: u8) -> Result<(), String> {
+    let world = sim.world();
+    let ca = world.issuer.create_ca("source", world.clock.now()).map_err(error_text)?;
+    start_source(sim, id, source_size, &ca)?;
+
+    let cluster = sim.state().host.clusters[id].clone();
     let members = (0..).zip(&cluster.peers).map(|(number, peer): (u8, _)| ExternalMember {
         ordinal: number.into(),
         id: peer.id,
@@ -179,14 +185,13 @@ fn begin(seed: u64) -> Result<Scenario, String> {
     };
     let txn = Txn::new()
         .then(records::put_instance(&instance))
-        .then(records::put_status(&id, &status))
-        .then(external::put(&world.sealer, &id, &ExternalSecrets::default()))
-        .then(migration::put(&world.sealer, &id, &credentials));
-    block_on(world.store.txn(txn)).map_err(error_text)?;
-    Ok(Scenario::for_instance(sim, id))
+        .then(records::put_status(id, &status))
+        .then(external::put(&world.sealer, id, &ExternalSecrets::default()))
+        .then(migration::put(&world.sealer, id, &credentials));
+    block_on(world.store.txn(txn)).map(drop).map_err(error_text)
 }
 
-fn stage(state: &State, id: &InstanceId) -> Option<Stage> {
+pub(crate) fn stage(state: &State, id: &InstanceId) -> Option<Stage> {
     Some(state.audit.status.get(id)?.migration.as_ref()?.stage)
 }
 

@@ -22,16 +22,26 @@ pub(crate) struct ReplacedModel {
 }
 
 impl Cluster {
-    /// Only root is modelled, and a password is its own hash.
+    /// Roles are not modelled, and a password is its own hash.
     fn user_table(&self) -> UserTable {
         let root =
             |password: &String| StoredUser { password: Some(Bcrypt(password.clone())), roles: vec![ROOT.into()] };
-        let users = self.root_password.iter().map(|password| (ROOT.to_owned(), root(password))).collect();
+        let mut users = self.users.clone();
+        users.extend(self.root_password.iter().map(|password| (ROOT.to_owned(), root(password))));
         UserTable { auth_enabled: self.auth, users, ..UserTable::default() }
     }
 
     pub(crate) fn apply_user_step(&mut self, step: &UserStep) {
         match step {
+            UserStep::DeleteUser(name) if name != ROOT => {
+                self.users.remove(name);
+            }
+            UserStep::AddUser { name, .. } if name != ROOT => {
+                self.users.insert(name.clone(), StoredUser::default());
+            }
+            UserStep::SetRoles { name, roles } if name != ROOT => {
+                self.users.entry(name.clone()).and_modify(|user| user.roles.clone_from(roles));
+            }
             UserStep::DeleteUser(_) => self.root_password = None,
             UserStep::AddUser { password, .. } => self.root_password = password.clone().map(|password| password.0),
             UserStep::SetPassword { password, .. } => self.root_password = Some(password.0.clone()),

@@ -171,6 +171,13 @@ impl Scheduler {
         self.calls.push(Box::pin(make(client.clone())));
     }
 
+    /// Polls the newest request, so that it comes before the next step of any other task.
+    pub(crate) fn poll_newest_request(&mut self) {
+        if let Some(index) = self.calls.len().checked_sub(1) {
+            self.poll_call(index);
+        }
+    }
+
     /// Crashes the control plane, which loses everything in memory, and starts another.
     pub fn crash(&mut self) {
         self.drivers.clear();
@@ -385,6 +392,9 @@ impl Scheduler {
                 match &outcome {
                     Ok(outcome) => state.add_trace(format_args!("{id} {outcome:?} {}", reconciler.summary())),
                     Err(error) => state.add_trace(format_args!("{id} {error}")),
+                }
+                if let (Some(owner), Ok(ReconcileOutcome::Acted)) = (&mut state.host.owner, &outcome) {
+                    owner.record_step(&reconciler.summary());
                 }
                 let outcome = outcome.unwrap_or_else(|error| {
                     if error.is_race() { ReconcileOutcome::Acted } else { ReconcileOutcome::Failed }

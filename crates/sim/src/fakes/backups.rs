@@ -19,7 +19,7 @@ use cetcd_core::{
 };
 
 use super::{SimEtcd, injected_io_error, timestamp_at};
-use crate::{PlantedFlaw, Sim, sim::State, storage::LOCATIONS};
+use crate::{PlantedFlaw, Sim, crossings::model::Write, sim::State, storage::LOCATIONS};
 
 /// Backup storage that survives a crash of the control plane.
 pub(crate) struct SimBackups(pub Sim);
@@ -63,12 +63,15 @@ fn key(snapshot: &Snapshot) -> (InstanceId, String) {
 fn contents_of_member(state: &mut State, member: &Target, branch: Option<Branch>) -> Result<Contents, BackupError> {
     let refused = |error: cetcd_cluster::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
     let (_, data) = SimEtcd::serving_member(state, member).map_err(refused)?;
+    // A member applies only the entries that are committed.
+    let applied = data.index.min(state.host.clusters[&member.instance].acknowledged);
+    state.record_snapshot(&member.instance, Write { cluster: data.cluster, number: applied });
+
     let cluster = &state.host.clusters[&member.instance];
     Ok(Contents {
         version: EtcdVersion::new(3, 5, 16),
         cluster_id: data.cluster,
-        // A member applies only the entries that are committed.
-        revision: data.index.min(cluster.acknowledged).cast_signed(),
+        revision: applied.cast_signed(),
         keys: data.index.saturating_sub(cluster.oldest.unwrap_or(0).unsigned_abs()),
         bytes: 20_512,
         stored_bytes: 4000,
@@ -214,6 +217,7 @@ impl Backups for SimBackups {
                     index: data.index,
                 }),
             };
+            state.record_snapshot(&instance.id, Write::last_in(&contents));
             let whole =
                 StoredSnapshot { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);

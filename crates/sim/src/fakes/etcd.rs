@@ -89,8 +89,30 @@ impl SimEtcd {
         data.map(|data| (ordinal, data)).ok_or_else(|| Self::not_serving_error(target, "it has no cluster yet"))
     }
 
+    pub(super) fn member_status(state: &State, target: &Target) -> Result<MemberStatus> {
+        let (_, data) = Self::member_with_data(state, target)?;
+        Self::require_status_access(state, target)?;
+        let cluster = &state.host.clusters[&target.instance];
+        Ok(MemberStatus {
+            cluster_id: cluster.id,
+            member_id: data.id,
+            leader_id: cluster.leader,
+            raft_term: 1,
+            raft_index: data.index.min(cluster.acknowledged),
+            applied_index: Some(data.index),
+            // The member may lag behind the cluster.
+            revision: data.index.min(cluster.acknowledged).cast_signed(),
+            database_bytes: used_bytes(cluster),
+            database_bytes_in_use: Some(used_bytes(cluster)),
+            quota_bytes: None,
+            learner: !cluster.has_voter(data.id),
+            version: String::new(),
+            errors: Vec::new(),
+        })
+    }
+
     /// The first of `through` that serves.
-    fn first_serving_target(state: &State, through: &[Target]) -> Result<Target> {
+    pub(super) fn first_serving_target(state: &State, through: &[Target]) -> Result<Target> {
         let mut last = Error::NoMemberToAsk;
         for target in through {
             match Self::serving_member(state, target) {
@@ -208,7 +230,7 @@ fn used_bytes(cluster: &crate::cluster::Cluster) -> u64 {
     EMPTY_DB_BYTES + 100 * cluster.kept_revisions()
 }
 
-fn to_cluster_member(listed: &crate::cluster::ListedMember) -> ClusterMember {
+pub(super) fn to_cluster_member(listed: &crate::cluster::ListedMember) -> ClusterMember {
     ClusterMember {
         id: listed.id,
         name: if listed.started { format!("member-{}", listed.id) } else { String::new() },
@@ -362,28 +384,8 @@ impl ClusterReader for SimEtcd {
         if let Some(rebuilt) = self.0.rebuilt_source_responses(Some(target)) {
             return Ok(rebuilt.status);
         }
-        self.request_one_member("status of a member of", target, |state, target| {
-            let (_, data) = Self::member_with_data(state, target)?;
-            Self::require_status_access(state, target)?;
-            let cluster = &state.host.clusters[&target.instance];
-            Ok(MemberStatus {
-                cluster_id: cluster.id,
-                member_id: data.id,
-                leader_id: cluster.leader,
-                raft_term: 1,
-                raft_index: data.index.min(cluster.acknowledged),
-                applied_index: Some(data.index),
-                // The member may lag behind the cluster.
-                revision: data.index.min(cluster.acknowledged).cast_signed(),
-                database_bytes: used_bytes(cluster),
-                database_bytes_in_use: Some(used_bytes(cluster)),
-                quota_bytes: None,
-                learner: !cluster.has_voter(data.id),
-                version: String::new(),
-                errors: Vec::new(),
-            })
-        })
-        .await
+        self.request_one_member("status of a member of", target, |state, target| Self::member_status(state, target))
+            .await
     }
 
     async fn position(&self, target: &Target, id: u64) -> Result<Option<Position>> {
@@ -410,7 +412,7 @@ impl ClusterReader for SimEtcd {
         Ok(SnapshotStream::new(futures::stream::iter([Ok(bytes.into())]).boxed()))
     }
 
-    // Keys, leases, users and roles are not modelled.
+    // Keys, leases and roles are not modelled, and users are read only from the members' files.
     async fn keys(&self, through: &[Target], _: &KeyRange) -> Result<KeyPage> {
         Err(no_response(through))
     }

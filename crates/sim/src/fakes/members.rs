@@ -27,6 +27,7 @@ use super::{backups::fetched_contents, injected_io_error, places::lowest_free_pl
 use crate::{
     PlantedFlaw, Sim,
     cluster::parse_founders,
+    crossings::model::Write,
     fakes::{common_validity, timestamp_at, trusts},
     gate::FailureMode,
     host::{DataDirectory, Member, ProcessState, StagedData, cluster_id},
@@ -254,6 +255,9 @@ impl Members for SimMembers {
                 let cluster = cluster_id(&new.token, &new.initial_cluster);
                 let data = DataDirectory { cluster, id: founder_id(&new.peer_url, &new.token), index };
                 state.host.ensure_member_dir(instance, new.ordinal).making = Some(StagedData { data, founders });
+                if let Some(owner) = &mut state.host.owner {
+                    owner.record_staging(cluster, Write::last_in(&contents));
+                }
             }
             Ok(())
         };

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, task::Poll, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_backup_storage::Backups;
-use cetcd_cluster::Target;
+use cetcd_cluster::{ClusterMember, MemberStatus, Target};
 use cetcd_controller::World;
 use cetcd_core::{
     Instance, InstanceId,
@@ -24,7 +24,7 @@ use cetcd_store::{Store, view::View};
 use futures::{FutureExt, future::BoxFuture};
 use jiff::SignedDuration;
 
-use super::{SimBackups, VERSIONS, store::MEMORY_STORE_NEVER_WAITS};
+use super::{SimBackups, SimEtcd, VERSIONS, etcd::to_cluster_member, store::MEMORY_STORE_NEVER_WAITS};
 use crate::Sim;
 
 pub(crate) const REGION: &str = "ap-guangzhou";
@@ -143,6 +143,18 @@ impl BackupStorage for HandlerDependencies {
 
 /// Keys, users and metrics of members are not modelled.
 impl Responses for HandlerDependencies {
+    fn status(&self, target: &Target) -> cetcd_cluster::Result<MemberStatus> {
+        SimEtcd::member_status(&self.0.state(), target)
+    }
+
+    fn members(&self, through: &[Target]) -> cetcd_cluster::Result<Vec<ClusterMember>> {
+        let mut state = self.0.state();
+        let target = SimEtcd::first_serving_target(&state, through)?;
+        let (ordinal, _) = SimEtcd::serving_member(&state, &target)?;
+        state.host.read_linearizably(&target.instance, ordinal);
+        Ok(state.host.clusters[&target.instance].peers.iter().map(to_cluster_member).collect())
+    }
+
     fn auth_enabled(&self, through: &[Target]) -> cetcd_cluster::Result<bool> {
         let state = self.0.state();
         let serving = |target: &Target| {

@@ -8,6 +8,7 @@ mod archives;
 mod by_hand;
 mod cancelled_password;
 mod clocks;
+mod crossings;
 mod dead_ends;
 mod deletions;
 mod divergence;
