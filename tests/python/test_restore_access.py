@@ -1,11 +1,16 @@
 """A restore in place keeps the present users, and the writes that no backup has."""
 
+import contextlib
+import os
 import re
+import signal
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
 from support.auth_cluster import Cluster
+from support.changes import tasks_of
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client
@@ -171,3 +176,42 @@ def test_late_writes_that_the_archive_has_are_not_quarantined(own_server, versio
 
     until("the restore finishes", lambda: subject.task()["LifeState"] == "done", 120)
     assert subject.serves("before") and not quarantined(own_server, subject.id)
+
+
+@pytest.mark.variant
+def test_deletion_during_a_restore_revives_no_user(own_server, version, tmp_path):
+    cluster = Cluster(own_server, version, tmp_path, "certificates")
+    api, instance = Sdk(own_server), cluster.instance
+    # An archive would have the present users too, and hide a wrong choice among the snapshots.
+    api.extension("DisableEtcdArchive", {"InstanceId": instance})
+    cluster.ctl("put", "key", "before")
+    cluster.ctl("user", "add", "dismissed:old")
+    cluster.ctl("user", "grant-role", "dismissed", "root")
+    cluster.change(EnableAuth=True, Password="root-now")
+    taken(api, instance, "s")
+    cluster.ctl("user", "delete", "dismissed")
+    cluster.ctl("user", "add", "hired:new")
+
+    def is_replaced():
+        task = next(task for task in tasks_of(api, instance) if task["TaskType"] == "restore_remote_snapshot")
+        steps = api.extension("DescribeEtcdTaskSteps", {"TaskID": task["TaskID"]})["Steps"]
+        return any(step["Step"] == "restore_etcd" and step["LifeState"] == "success" for step in steps)
+
+    api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "s"})
+    until("the data is replaced", is_replaced, 60, 0.01)
+    # The restored member cannot pass its check before the deletion is accepted.
+    (member,) = until("the restored member runs", lambda: member_processes(own_server, instance), 60, 0.01).values()
+    os.kill(member.pid, signal.SIGSTOP)
+    with ThreadPoolExecutor() as pool:
+        deletion = pool.submit(output_of, own_server, "delete", instance)
+        try:
+            until("the deletion is accepted", lambda: "delete_instance" in {one["TaskType"] for one in tasks_of(api, instance)})
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(member.pid, signal.SIGCONT)
+        printed = deletion.result()
+
+    cetcd(own_server, *re.search(r"cetcd (restore .* --new) NAME\s*$", printed)[1].split(), "again")
+    users = cetcd(own_server, "auth", "user", "list", "again", "-o", "json")
+    assert sorted(user["Name"] for user in users) == ["hired", "root"]
+    assert cetcd(own_server, "kv", "get", "again", "key") == "before"

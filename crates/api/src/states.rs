@@ -88,6 +88,8 @@ documented! {
         SameCluster,
         /// The request builds a snapshot from the archive, which needs no member.
         FromArchive,
+        /// The finish of a migration is making progress. The request waits for it.
+        FinishUnderWay,
     }
 }
 

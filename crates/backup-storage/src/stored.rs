@@ -290,6 +290,7 @@ impl StoredBackups {
                 held_for: BTreeMap::new(),
                 raised_to: 0,
                 final_for: None,
+                restore_abandoned: false,
                 expires_at: None,
                 rebuilt: about.labels.contains_key(About::REBUILT_LABEL),
                 adopted: false,

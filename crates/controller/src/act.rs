@@ -418,6 +418,7 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
         world.members.clean_up_instance(id).await?;
     }
     restore::clean_up_replaced_restore(world, subject).await?;
+    replaced::reinstate_safety_backup(world, subject).await?;
     let deletes_backups = spec.meta.delete_backups && !is_released;
     let outline = restore::final_instance_outline(world, &subject.instance.value).await?;
     let archive = archive::keep_or_discard(world, &subject.instance.value, &outline, deletes_backups).await?;

@@ -6,3 +6,4 @@ pub(crate) mod converge;
 pub(crate) mod effects;
 pub(crate) mod ownership;
 pub(crate) mod queue;
+pub(crate) mod waiting;

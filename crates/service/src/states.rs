@@ -11,9 +11,13 @@ use cetcd_core::{
     },
     report::condition::ConditionKind,
 };
+use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::{Context, Handler, InstanceStateCheck, Parameters, Service, steps::SuggestionExt};
+use crate::{
+    Context, Handler, InstanceStateCheck, Parameters, Service, changes::waiting::is_finish_under_way,
+    steps::SuggestionExt,
+};
 
 /// The parameters that [`Case::LabelsOnly`] permits.
 const LABEL_PARAMETERS: &[&str] = &["InstanceId", "Name", "Description", "EnableDeleteCos"];
@@ -25,11 +29,12 @@ struct StateInputs<'a> {
     status: &'a Status,
     /// The open task that changes the instance.
     task: Option<&'a Task>,
+    now: Timestamp,
 }
 
 impl StateInputs<'_> {
     fn is_in(self, state: State) -> bool {
-        let Self { instance, status, task } = self;
+        let Self { instance, status, task, .. } = self;
         let spec = &instance.spec;
         match state {
             State::Hosted | State::External | State::Migrating | State::Finishing => self.hosting_state() == state,
@@ -56,10 +61,10 @@ impl StateInputs<'_> {
 
     /// The state that the open task puts the instance in.
     fn task_state(self) -> Option<State> {
-        let Self { instance, status, task } = self;
+        let Self { instance, status, task, .. } = self;
         let task = task.filter(|_| !instance.spec.requests.is_leaving())?;
         let is_in_place = task.kind == TaskKind::RestoreRemoteSnapshot && task.generation > 1;
-        let is_committed = status.restore.in_progress().is_some_and(|begun| !begun.is_reversible());
+        let is_committed = status.restore.is_replacing_data();
         let is_closed = status.conditions.iter().any(|one| one.kind == ConditionKind::EndpointServing && !one.holds);
         let awaits_endpoint = is_closed && status.pending_restore(instance).is_none();
         Some(if is_in_place && (is_committed || awaits_endpoint) {
@@ -78,6 +83,7 @@ impl StateInputs<'_> {
             Case::MigrationOpen => self.instance.spec.requests.migration.is_some(),
             Case::SourceLostData => self.status.can_abort_finish(),
             Case::RestoreChecked => self.status.pending_restore(self.instance).is_none(),
+            Case::FinishUnderWay => is_finish_under_way(self.instance, self.status, self.task, self.now),
             _ => applies(case),
         };
         let mut forbidding = State::ALL.iter().copied().filter(|&state| !allowed.allows(state));
@@ -172,7 +178,7 @@ impl Service {
             return if applies(Case::RecordsOnly) { Ok(()) } else { Err(Error::internal()) };
         };
         let status = self.view.status(&instance.id).unwrap_or_default();
-        let subject = StateInputs { instance, status: &status, task };
+        let subject = StateInputs { instance, status: &status, task, now: self.clock.now() };
         let Some(state) = subject.forbidding_state(action.states, applies) else { return Ok(()) };
         let restore = match (state, action.name) {
             (State::Halted, _) | (State::External, "RecoverEtcdInstance") => self.needed_restore(instance, context.now),

@@ -251,7 +251,8 @@ action! {
         access: Destroy on Instance("InstanceId"),
         states: OPERATION and [Busy, Waking, Restoring, Halted]
             and [External, Migrating, Finishing, Releasing, Deleting, Expired, Paused, Hibernating, Hibernated] if NewInstance
-            and [Hibernating, Hibernated] if HibernationOpen,
+            and [Hibernating, Hibernated] if HibernationOpen
+            and [Finishing] if FinishUnderWay,
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
             READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"], TAKES_SNAPSHOT by ["Latest", "PointInTime.Latest"],

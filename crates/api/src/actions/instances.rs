@@ -205,7 +205,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Whether to give up the data that no backup has: nothing new is kept. It also ends the wait of an earlier
-            /// request for its snapshot. An instance whose migration is still finishing needs this, because the source
+            /// request for its snapshot. An instance whose migration cannot finish needs this, because the source
             /// can lose its quorum. Default: false.
             "DiscardData" discard_data: Option<bool> => example("false");
             /// Like DiscardData, but it has no effect on an instance that is hibernated or finishing a migration.

@@ -11,7 +11,10 @@ use cetcd_core::{
     },
     report::reason::{Fact, Reason},
 };
-use cetcd_rules::{cluster::quarantine::name_prefix, plan::deletion::choose_last_copy};
+use cetcd_rules::{
+    cluster::quarantine::name_prefix,
+    plan::deletion::{choose_last_copy, is_half_restored},
+};
 use cetcd_store::{
     Txn,
     kept_data::KeptData,
@@ -172,6 +175,11 @@ pub(super) async fn withdraw(world: &World, subject: &Subject<'_>, reason: &Reas
     let mut instance = subject.instance.value.clone();
     instance.spec.requests.deletion = None;
     instance.generation += 1;
+    // The deletion has cancelled the task of this restore.
+    let status = &subject.status.value;
+    if status.pending_restore(&instance).is_some() && !status.restore.is_replacing_data() {
+        instance.spec.requests.restore = None;
+    }
 
     let mut txn = subject.txn_if_unchanged().then(records::put_instance(&instance));
     for Record { value: mut task, revision } in reading::open_tasks(world.store.as_ref(), &instance.id).await? {
@@ -200,10 +208,14 @@ pub(super) async fn keep_last_copy(world: &World, subject: &Subject<'_>) -> Resu
         return write_status(world, subject, &status_with(subject, progress)).await;
     }
 
-    let with_data = subject.observed.members.iter().filter(|member| !member.data.is_absent());
+    let status = &subject.status.value;
+    let unfinished = status.restore.in_progress().filter(|begun| !begun.is_reversible());
+    let cluster_id = unfinished.and_then(|begun| begun.replaced.cluster_id).or(status.cluster_id);
+    let members = subject.observed.members.iter();
+    let with_data = members.filter(|member| !member.data.is_absent() && !is_half_restored(status, member));
     let examine = |ordinal| async move { (ordinal, world.members.examine_data_dir(&instance.id, ordinal).await.ok()) };
     let disks = join_all(with_data.map(|member| member.ordinal).map(examine)).await;
-    progress.last_copy = choose_last_copy(&progress, subject.status.value.cluster_id, &disks);
+    progress.last_copy = choose_last_copy(&progress, cluster_id, &disks);
     write_status(world, subject, &status_with(subject, progress)).await
 }
 
@@ -220,14 +232,18 @@ pub(super) struct Remains {
 pub(super) fn remains(subject: &Subject<'_>, expires_at: Timestamp) -> Remains {
     let (instance, status) = (&subject.instance.value, &subject.status.value);
     let Some(request) = instance.spec.deletion_keeping_data() else { return Remains::default() };
-    let DeletionProgress { unsaved, last_copy, .. } = request.progress(status);
+    let DeletionProgress { unsaved, last_copy, follows_restore, .. } = request.progress(status);
 
     let quarantine = &subject.observed.quarantine;
     let namespace = instance.spec.hosting.kubernetes().map(|on| &on.namespace);
     let folder = namespace.unwrap_or(&quarantine.folder);
+    // A quarantine that cannot be listed may have data.
+    let may_have_copies = quarantine.names.as_ref().is_none_or(|names| !names.is_empty());
     let (place, reason) = match last_copy {
         LastCopy::Kept(ordinals) => {
             let name = match ordinals[..] {
+                // The restore may have quarantined a member with more writes.
+                _ if follows_restore => None,
                 [ordinal] if namespace.is_some() => Some(instance.id.member_name(ordinal)),
                 [_] => quarantine.names.iter().flatten().max().cloned(),
                 _ => None,
@@ -238,6 +254,9 @@ pub(super) fn remains(subject: &Subject<'_>, expires_at: Timestamp) -> Remains {
         }
         _ if status.quarantined.iter().any(|copy| copy.is_last_copy) => {
             (folder.clone(), unsaved.and(Fact::EarlierQuarantineKept))
+        }
+        _ if follows_restore && (may_have_copies || !status.quarantined.is_empty()) => {
+            (folder.clone(), unsaved.and(Fact::ReplacedDataKept))
         }
         _ if unsaved.is_empty() => return Remains::default(),
         _ => return Remains { kept: None, note: unsaved.and(Fact::DeletedWithoutData) },

@@ -4,11 +4,17 @@ use cetcd_archive::record::ArchiveRecord;
 use cetcd_core::{
     Status,
     observed::{ObservedMember, Process, stored_data::StoredData},
-    recorded::status::{LateWrites, RestoreState, Restoring},
+    recorded::{
+        backup::Snapshot,
+        status::{LateWrites, RestoreState, Restoring},
+    },
     report::reason::Fact,
 };
 use cetcd_rules::backups::replaced::{keeps_users, late_writes, newest_users};
-use cetcd_store::{Txn, kept_users, records};
+use cetcd_store::{
+    Txn, kept_users,
+    records::{self, Record},
+};
 use futures::future::join_all;
 
 use super::{
@@ -137,6 +143,18 @@ pub(super) fn needs_quarantine(subject: &Subject<'_>, begun: &Restoring, ordinal
             chosen == ordinal || subject.observed.member(chosen).is_none_or(|member| member.data.is_absent())
         }
     }
+}
+
+/// Records that the restore ends without having finished, so that "latest" does not pass over its safety backup.
+pub(super) async fn reinstate_safety_backup(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let Some(begun) = subject.status.value.restore.in_progress() else { return Ok(()) };
+    for Record { value, revision } in records::snapshots(world.store.as_ref(), &subject.instance.value.id).await? {
+        if value.is_safety_backup_of(begun.replaced.cluster_id) && !value.restore_abandoned {
+            let txn = Txn::new().replace_snapshot(&Snapshot { restore_abandoned: true, ..value }, revision);
+            require_committed(world.store.txn(txn).await?.succeeded, "a snapshot")?;
+        }
+    }
+    Ok(())
 }
 
 /// Tells the owner about writes that only the quarantine has.

@@ -322,6 +322,7 @@ async fn prepare_failure_txn(
     let mut status = subject.status.value.clone();
     let mut txn = subject.txn_if_unchanged();
     if halt.is_none() {
+        replaced::reinstate_safety_backup(world, subject).await?;
         status.restore = RestoreState::Refused(restore.id.clone());
         txn = txn.delete(kept_users::key(id));
     }

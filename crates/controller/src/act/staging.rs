@@ -321,7 +321,7 @@ pub(super) async fn swap_in_staged_data(world: &World, subject: &Subject<'_>, or
 /// Replaced data is deleted after the next backup, so data with writes that no backup has is quarantined first.
 async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;
-    let is_earlier_attempt = |mark: &str| mark.split('.').next() == begun.token.split('.').next();
+    let is_earlier_attempt = |mark: &str| begun.is_attempt_marked(mark);
     let has_old_data = subject
         .observed
         .member(ordinal)
@@ -335,6 +335,7 @@ async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, or
 /// Cleans up after a cancelled restore.
 pub(super) async fn discard_cancelled_restore(world: &World, subject: &Subject<'_>) -> Result<()> {
     clean_up_replaced_restore(world, subject).await?;
+    replaced::reinstate_safety_backup(world, subject).await?;
     write_status(world, subject, &Status { restore: RestoreState::None, ..subject.status.value.clone() }).await
 }
 

@@ -15,12 +15,16 @@ pub struct DeletionProgress {
     pub saved: Vec<i64>,
     /// The failed attempts since the last of them.
     pub failed: Option<FailedAttempts>,
-    /// Since when no snapshot can start, because no member serves.
+    /// Since when no snapshot can start, because no member serves, or a restore or a recovery has to finish first.
     pub down_since: Option<Timestamp>,
     /// Why no snapshot has every write. Empty unless that is known.
     pub unsaved: Reason,
     /// The member whose data outlives the instance.
     pub last_copy: LastCopy,
+    /// Whether the deletion ended the task of a restore that had passed its point of no return. The data that this
+    /// restore quarantined then outlives the instance too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_restore: bool,
 }
 
 /// Consecutive failures to save the data.
@@ -66,7 +70,10 @@ impl Deletion {
 impl Status {
     /// Whether a client may have written to the instance. `is_routed` says whether its endpoint is open.
     pub fn may_have_served(&self, instance: &Instance, is_routed: bool) -> bool {
-        let is_first_restore = self.observed_generation == 0 && self.pending_restore(instance).is_some();
+        // An instance can serve, and then be restored in place, before it has converged for the first time.
+        let replaces_nothing = self.restore.in_progress().is_some_and(|begun| begun.replaced.cluster_id.is_none());
+        let is_first_restore =
+            self.observed_generation == 0 && self.pending_restore(instance).is_some() && replaces_nothing;
         is_routed || self.may_have_formed || (self.cluster_id.is_some() && !is_first_restore)
     }
 }

@@ -17,7 +17,10 @@ use cetcd_core::{
 
 /// Whether the present users outlive the restore. After a loss they may be missing or outdated, so the backup's count.
 pub fn keeps_users(status: &Status, wanted: &Restore, begun: &Restoring) -> bool {
-    !wanted.restores_users && wanted.recovery.is_none() && begun.preparation.has_served && !status.has_lost_history()
+    let is_stopped_as_planned =
+        status.hibernation.is_some() || status.members.iter().any(|record| record.planned_stop.is_some());
+    let is_intact = (begun.preparation.has_served || is_stopped_as_planned) && !status.has_lost_history();
+    !wanted.restores_users && wanted.recovery.is_none() && is_intact
 }
 
 /// The users of the copy that has seen the most changes of them.

@@ -8,7 +8,10 @@ use cetcd_core::{
     recorded::{backup::Snapshot, status::Founder},
 };
 
-use crate::{cluster::membership, plan::bump};
+use crate::{
+    cluster::membership,
+    plan::{bump, deletion::awaits_new_data},
+};
 
 /// The reason for a job. When the purpose changes, the job is aborted and its result is discarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,13 +39,13 @@ impl Purpose {
         if instance.spec.requests.deleting {
             return None;
         }
-        if let Some(deletion) = instance.spec.requests.pending_deletion() {
+        if let Some(deletion) = instance.spec.requests.pending_deletion().filter(|_| !awaits_new_data(status)) {
             let purpose = Self::Deletion(deletion.generation, observed.endpoint.routed);
             let is_wanted = instance.spec.deletion_keeping_data().is_some();
             return (is_wanted && *action == Action::SaveBeforeDeletion).then_some(purpose);
         }
         let maintenance = |request| {
-            let is_replaced = status.restore.in_progress().is_some_and(|begun| !begun.is_reversible())
+            let is_replaced = status.restore.is_replacing_data()
                 || (status.quorum.recovery().is_some() && status.recovery_failure().is_none());
             status.cluster_id.filter(|_| !is_replaced).map(|cluster_id| Self::Maintenance { cluster_id, request })
         };

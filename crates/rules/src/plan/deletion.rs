@@ -4,28 +4,33 @@
 //! takes another snapshot if the revision has moved, and otherwise its result commits the deletion. No record says that
 //! the data is complete, so a crash or a reopened endpoint only repeats the comparison.
 //!
+//! A restore past its point of no return and a forced recovery are finished first, with the endpoint closed. Until then,
+//! the members may have different histories, or the users of a backup.
+//!
 //! Every wait is bounded. If no snapshot is possible, the deletion is committed anyway and keeps one member's data.
 
 use cetcd_core::{
+    Status,
     base::clock::has_elapsed,
     desired::deletion::Deletion,
-    observed::MemberData,
+    observed::{MemberData, ObservedMember},
     recorded::{
         deletion::{DeletionProgress, LastCopy},
         hibernation::Stage,
-        status::Restoring,
+        status::Phase,
     },
 };
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, Plan, Process, Reason, SignedDuration, certificates, endpoint, nodes, restart,
+    Action, Fact, Inputs, IntoPlan, Plan, Process, Reason, SignedDuration, certificates, endpoint, nodes, recovery,
+    restart, restore,
 };
 
 const MAX_FAILED_ATTEMPTS: u32 = 3;
 const RETRY_PAUSE: SignedDuration = SignedDuration::from_secs(1);
 /// How long members that are down get to serve again.
 const OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(20);
-/// How long members get after a hibernation or a planned stop. They may need new pods.
+/// How long members get after a hibernation or a planned stop, or to finish a restore or a recovery. They may need new pods.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// Plans a deletion until it is committed. This always returns a plan then, so that no later rule changes the cluster.
@@ -38,6 +43,9 @@ pub(super) fn save_data(inputs: &Inputs<'_>) -> Option<Plan> {
     }
 
     let progress = request.progress(status);
+    if awaits_new_data(status) {
+        return Some(finish_new_data(inputs, &progress).unwrap_or_else(|| give_up(request, Fact::DataHalfReplaced)));
+    }
     let save = || Action::SaveBeforeDeletion.because(Fact::DeletionNeedsSnapshot);
     if is_saving(inputs) {
         // With the endpoint closed, the job itself may stop the members.
@@ -72,6 +80,31 @@ pub(super) fn save_data(inputs: &Inputs<'_>) -> Option<Plan> {
     Some(save())
 }
 
+/// Whether a restore or a forced recovery has to finish before a deletion can take its snapshot.
+pub(crate) fn awaits_new_data(status: &Status) -> bool {
+    // A recovery makes way for a restore, and a deletion does not continue a restore that can still be cancelled.
+    let is_recovering = status.quorum.recovery().is_some() && status.restore.in_progress().is_none();
+    status.restore.is_replacing_data() || is_recovering
+}
+
+/// The next step of that restore or recovery. `None` if it cannot finish, or has taken too long.
+fn finish_new_data(inputs: &Inputs<'_>, progress: &DeletionProgress) -> Option<Plan> {
+    let Inputs { instance, status, observed, now, .. } = *inputs;
+    let since = progress.down_since.unwrap_or(now);
+    let needs_owner = inputs.pause().is_some()
+        || status.current_halt(instance).is_some()
+        || status.recovery_failure().is_some()
+        || observed.refused.is_some();
+    if needs_owner || has_elapsed(since, START_TIMEOUT, now) {
+        return None;
+    }
+
+    nodes::apply_objects(inputs)
+        .or_else(|| status.restore.is_replacing_data().then(|| restore::advance(inputs)).flatten())
+        .or_else(|| certificates::renew(inputs))
+        .or_else(|| recovery::advance(inputs))
+}
+
 fn is_saving(inputs: &Inputs<'_>) -> bool {
     inputs.observed.job_of_same_kind(&Action::SaveBeforeDeletion).is_some()
 }
@@ -84,14 +117,13 @@ fn repair_while_serving(inputs: &Inputs<'_>) -> Option<Plan> {
     restart::restart_dead_members(inputs).or_else(|| endpoint::reopen(inputs))
 }
 
-/// Whether members may be started. During a restore or a recovery, they may have different histories.
+/// Whether members may be started. During a recovery, they may have different histories.
 fn may_repair(inputs: &Inputs<'_>) -> bool {
     let status = inputs.status;
     inputs.pause().is_none()
         && status.cluster_id.is_some()
         && status.current_halt(inputs.instance).is_none()
         && status.quorum.recovery().is_none()
-        && status.restore.in_progress().is_none_or(Restoring::is_reversible)
 }
 
 /// Starts the members without opening the endpoint. `None` if they cannot serve again, or have taken too long.
@@ -131,6 +163,12 @@ pub(super) fn keep_last_copy(inputs: &Inputs<'_>) -> Option<Plan> {
     is_due.then(|| Action::KeepLastCopy.because(Fact::IsDeleted))
 }
 
+/// Whether the member has data of a restore that has not passed its check. No client has written to that data.
+pub fn is_half_restored(status: &Status, member: &ObservedMember) -> bool {
+    let attempt = status.restore.in_progress().zip(member.restored.as_deref());
+    attempt.is_some_and(|(begun, mark)| begun.is_attempt_marked(mark))
+}
+
 /// Chooses the member whose data a deletion must keep. `disks` has each member that may have data, with its position if
 /// that could be read. Without a complete snapshot, those that could not be read are kept too: they may have the most.
 pub fn choose_last_copy(
@@ -154,11 +192,16 @@ pub fn choose_last_copy(
 
 /// Returns the value of [`Status::deletion`](cetcd_core::Status::deletion) after an observation.
 pub fn progress_to_record(inputs: &Inputs<'_>) -> Option<Box<DeletionProgress>> {
-    let requests = &inputs.instance.spec.requests;
-    let mut progress = requests.deletion.as_ref()?.progress(inputs.status);
+    let Inputs { instance, status, now, .. } = *inputs;
+    let requests = &instance.spec.requests;
+    let mut progress = requests.deletion.as_ref()?.progress(status);
     if !requests.deleting {
-        let is_down = inputs.serving_voters().is_empty() && !is_saving(inputs) && !inputs.status.is_dormant();
-        progress.down_since = progress.down_since.or(Some(inputs.now)).filter(|_| is_down);
+        let is_down = inputs.serving_voters().is_empty() && !is_saving(inputs) && !status.is_dormant();
+        progress.down_since = progress.down_since.or(Some(now)).filter(|_| is_down || awaits_new_data(status));
+
+        // The recorded phase is still that of the task which the deletion has ended.
+        let was_checked = status.phase == Phase::Restoring && status.pending_restore(instance).is_none();
+        progress.follows_restore |= was_checked || status.restore.is_replacing_data();
     }
     Some(Box::new(progress))
 }

@@ -13,7 +13,10 @@ use cetcd_core::{
     },
     report::reason::Fact,
 };
-use cetcd_rules::{changes::cancel::spec_after_cancel, diagnosis::causes::awaits_password};
+use cetcd_rules::{
+    changes::cancel::{CancelError, spec_after_cancel},
+    diagnosis::causes::awaits_password,
+};
 use cetcd_store::{
     Txn,
     records::{self, Record},
@@ -189,7 +192,15 @@ impl Service {
     /// Returns `None` if the request can neither join nor replace `task`.
     fn resolve_open_task(&self, intent: Intent, task: &Task, instance: &Instance, wanted: &Spec) -> Option<Resolution> {
         let is_stuck = |kind| task.kind == kind && task.is_failing();
+        let has_replaced_data = || {
+            let status = self.view.status(&instance.id);
+            let cancelled = spec_after_cancel(task, instance, status.as_deref());
+            matches!(cancelled, Err(CancelError::RestoreIsCommitted))
+        };
         let why = match intent {
+            Intent::Rescue(Rescue::Delete) if wanted.deletion_keeping_data().is_some() && has_replaced_data() => {
+                Fact::RestoreEndsBeforeDeletion
+            }
             Intent::Rescue(Rescue::Delete) => Fact::OvertakenByDeletion,
             Intent::Rescue(Rescue::Recover) => Fact::OvertakenByRecovery,
             Intent::Rescue(Rescue::Restore) if task.kind == TaskKind::RestoreRemoteSnapshot => {

@@ -14,7 +14,7 @@ use crate::steps::SuggestionExt;
 impl StateInputs<'_> {
     /// The instance must be in `state`. `parameter` is the first one in the request that is not a label.
     pub(super) fn refusal(self, state: State, action: &str, parameter: Option<&str>) -> Error {
-        let Self { instance, status, task } = self;
+        let Self { instance, status, task, .. } = self;
         let id = &instance.id;
         match (state, action) {
             (State::Hosted, _) => only_for_external(id, action),

@@ -105,6 +105,9 @@ pub struct Snapshot {
     /// The generation of the instance, if a request to delete it asked for this snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_for: Option<u64>,
+    /// Whether it is the safety backup of a restore that never finished. Nothing has then replaced its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_abandoned: bool,
     /// When it is deleted. Only a snapshot that a deletion took by itself has this, once the instance is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
@@ -279,6 +282,7 @@ impl Snapshot {
             held_for: BTreeMap::new(),
             raised_to: 0,
             final_for: None,
+            restore_abandoned: false,
             expires_at: None,
             rebuilt: false,
             adopted: false,
@@ -295,6 +299,12 @@ impl Snapshot {
     /// The moment of the archive from which this snapshot still has to be built.
     pub fn awaited_moment(&self) -> Option<&Moment> {
         self.moment.as_deref().filter(|_| self.is_unfinished() && !self.deleting)
+    }
+
+    /// Whether it is the safety backup of a restore that was to replace the cluster `cluster_id`.
+    pub fn is_safety_backup_of(&self, cluster_id: Option<u64>) -> bool {
+        let is_of_cluster = self.contents.as_ref().is_some_and(|contents| Some(contents.cluster_id) == cluster_id);
+        is_of_cluster && matches!(self.origin, Origin::BeforeRestore { .. })
     }
 
     /// The name of the snapshot that belongs to the running deletion, restore, hibernation, upgrade or downgrade. The

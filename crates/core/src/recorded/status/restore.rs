@@ -51,6 +51,11 @@ impl From<RestoreState> for Stored {
 }
 
 impl RestoreState {
+    /// Whether the members may have data of a restore that has not passed its check.
+    pub fn is_replacing_data(&self) -> bool {
+        self.in_progress().is_some_and(|begun| !begun.is_reversible())
+    }
+
     /// The record of the restore that is under way.
     pub fn in_progress(&self) -> Option<&Restoring> {
         match self {
@@ -197,6 +202,11 @@ impl Restoring {
     pub fn first_raft_index(now: Timestamp, reported: u64) -> u64 {
         const MARGIN: u64 = 1_000_000_000;
         u64::try_from(now.as_microsecond()).unwrap_or(0).max(reported.saturating_add(MARGIN))
+    }
+
+    /// Whether data with this mark was made by any attempt of this restore, or of one that it took over from.
+    pub fn is_attempt_marked(&self, mark: &str) -> bool {
+        mark.split('.').next() == self.token.split('.').next()
     }
 
     /// Whether data with this mark belongs to the new cluster. An earlier release marked it with the restore's ID.

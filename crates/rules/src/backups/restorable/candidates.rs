@@ -67,8 +67,8 @@ impl<'a> Candidates<'a> {
         place.standing = self.standing(&place, place.branch);
         let source = cluster.ancestry.sources().find(|source| source.object == snapshot.object);
         place.is_source = source.is_some_and(|source| source.moment.is_none());
-        // Restoring a safety backup undoes the restore that took it.
-        place.is_replaced &= source.is_none();
+        // Restoring a safety backup undoes the restore that took it, and an unfinished restore has replaced nothing.
+        place.is_replaced &= source.is_none() && !snapshot.is_safety_backup_of(cluster.being_replaced);
         if self.rollback_after(&place).and_then(|rollback| rollback.fall).is_some_and(|fall| fall.precedes(snapshot)) {
             place.standing = place.standing.max(Standing::Fallen);
         }

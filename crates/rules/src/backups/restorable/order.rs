@@ -45,7 +45,7 @@ impl<'a> HistoryPosition<'a> {
             branch: snapshot.branch(),
             cluster_id: Some(contents.cluster_id),
             revision: contents.revision,
-            is_replaced: matches!(snapshot.origin, Origin::BeforeRestore { .. }),
+            is_replaced: matches!(snapshot.origin, Origin::BeforeRestore { .. }) && !snapshot.restore_abandoned,
             is_source: false,
             standing: Standing::Wanted,
             suspicion: Suspicion::None,

@@ -5,6 +5,7 @@
 mod decisions;
 
 use cetcd_core::{
+    Status,
     recorded::{
         backup::{
             Finding, Origin, RestoreTestReport, TroubleKind,
@@ -13,7 +14,7 @@ use cetcd_core::{
         },
         lineage::derived,
     },
-    report::condition::Condition,
+    report::condition::{Condition, ConditionKind},
 };
 
 use super::*;

@@ -3,12 +3,13 @@
 use cetcd_core::{
     Instance, Status,
     base::presence::Presence,
-    desired::deletion::Deletion,
+    desired::{deletion::Deletion, instance::Restore},
     effects::action::Action,
     observed::{MemberData, Observed, ObservedEndpoint, Process},
     recorded::{
         deletion::{DeletionProgress, FailedAttempts, LastCopy},
         hibernation::{Hibernation, Stage},
+        status::{RestoreState, Restoring},
     },
     report::reason::Fact,
 };
@@ -58,6 +59,42 @@ fn instance_that_never_served_keeps_nothing() {
     assert_eq!(decided(&world), Step::Act(Action::CommitDeletion { unsaved: None }));
     world.1.may_have_formed = true;
     assert_eq!(decided(&world), commit(Fact::DeletionAwaitsMembers));
+}
+
+fn restore_wanted(instance: &Instance) -> Restore {
+    Restore {
+        id: "restore".to_owned(),
+        source: instance.id.clone(),
+        snapshot: "s".to_owned(),
+        object: None,
+        restores_users: false,
+        skip_backup: false,
+        moment: None,
+        recovery: None,
+    }
+}
+
+#[test]
+fn committed_restore_continues_for_a_bounded_time() {
+    let restoring_for = |seconds: i64| {
+        let progress = DeletionProgress { down_since: Some(at(NOW - seconds)), ..DeletionProgress::default() };
+        let mut world = requested(well(3), progress);
+        world.0.spec.requests.restore = Some(restore_wanted(&world.0));
+        let begun = Restoring { id: "restore".to_owned(), committed: true, ..Restoring::default() };
+        world.1.restore = RestoreState::UnderWay(begun);
+        world
+    };
+    assert_eq!(decided(&restoring_for(119)), Step::Act(Action::RemoveEndpoint));
+    assert_eq!(decided(&restoring_for(120)), commit(Fact::DataHalfReplaced));
+}
+
+#[test]
+fn restore_before_the_first_convergence_does_not_hide_the_data() {
+    let mut world = requested(well(3), saved(7));
+    world.0.spec.requests.restore = Some(restore_wanted(&world.0));
+    world.1.observed_generation = 0;
+    world.2.endpoint = ObservedEndpoint::default();
+    assert_eq!(decided(&world), Step::Act(Action::SaveBeforeDeletion));
 }
 
 #[test]

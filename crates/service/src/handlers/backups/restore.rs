@@ -68,6 +68,8 @@ impl Handler<RestoreEtcdSnapshot> for Service {
             context.require_effect(Effect::COPIES_DATA, &context.instance_resource(source.as_str()))?;
         } else if request.root_password.is_some() {
             return Err(Error::missing_parameter("NewInstance"));
+        } else {
+            Box::pin(self.await_migration_finish(context, source.as_str())).await?;
         }
         let mut resolved = Box::pin(self.resolve_restore_request(context, &source, &request)).await?;
         resolved.restore.restores_users = request.restore_users == Some(true);

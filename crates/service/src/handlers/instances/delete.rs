@@ -36,6 +36,9 @@ impl Handler<DeleteEtcdInstance> for Service {
         context: &Context,
         request: DeleteEtcdInstanceRequest,
     ) -> Result<DeleteEtcdInstanceResponse, Error> {
+        if request.discard_data != Some(true) {
+            Box::pin(self.await_migration_finish(context, &request.instance_id)).await?;
+        }
         if let Some(name) = &request.final_snapshot_name {
             if request.skip_backup == Some(true) {
                 return Err(Error::mutually_exclusive("SkipBackup", "FinalSnapshotName"));

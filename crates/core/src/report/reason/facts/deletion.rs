@@ -13,6 +13,13 @@ macro_rules! with_deletion_facts { ($($other:tt)+) => { with_container_facts! {
         "member {ordinal} has writes that arrived after the final snapshot" / "成员 {ordinal} 上有最终快照之后到达的写入",
     EarlierQuarantineKept "data that was quarantined earlier may have writes that the cluster lost"
         / "此前隔离的数据中可能有集群已丢失的写入",
+    RestoreEndsBeforeDeletion
+        "the instance is being deleted. The restore has passed its point of no return, so the deletion waits for the restored data and saves it"
+        / "实例正在删除。恢复已无法撤销，因此删除会等待数据恢复完毕，再将其保存",
+    DataHalfReplaced "a restore or a recovery has not finished, so the final snapshot cannot be taken"
+        / "快照恢复或强制恢复尚未完成，无法创建最终快照",
+    ReplacedDataKept "a restore has replaced data with writes that may be in no backup"
+        / "被快照替换的数据中可能有未备份的写入",
     DeletionWithdrawn "the instance was not deleted" / "实例未被删除",
     DeletedDataQuarantined { place: String, until: Timestamp }
         "a member's data is quarantined in {place} until {until}" / "一个成员的数据已隔离到 {place}，保留至 {until}",

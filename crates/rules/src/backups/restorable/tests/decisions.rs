@@ -1,7 +1,7 @@
 //! Tests which data "latest" restores after earlier restores, accepted losses and abandoned hosts.
 
 use cetcd_core::recorded::lineage::{
-    ancestry::{Decision, Kept, Source},
+    ancestry::{Ancestry, Decision, Kept, Source},
     derived,
     detection::{ArchivedSpan, History},
 };

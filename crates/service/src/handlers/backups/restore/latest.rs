@@ -10,8 +10,8 @@ use cetcd_api::{
 };
 use cetcd_cluster::MemberStatus;
 use cetcd_core::{
-    Instance, InstanceId,
-    desired::instance::Restore,
+    Instance, InstanceId, Status, Task,
+    desired::{instance::Restore, task::TaskKind},
     recorded::backup::{Contents, Snapshot},
     report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
 };
@@ -52,6 +52,10 @@ impl Service {
         wanted: &LatestRequest<'_>,
     ) -> Result<ResolvedRestore, Error> {
         let id = wanted.source;
+        if matches!(wanted.into, Destination::New(_)) && !wanted.accepts_loss {
+            // After a timeout, a backup may still have the newest data.
+            Box::pin(self.wait_while(context, id.as_str(), prevents_snapshot)).await;
+        }
         for _ in 0..MAX_OUTAGE_POLLS {
             let is_live = self.restorable_from_records(id).is_live;
             let Some(instance) = self.find_instance(context, id.as_str()).filter(|_| is_live) else {
@@ -270,6 +274,13 @@ impl Service {
         )
         .with_suggestion(Suggestion::Restore(step))
     }
+}
+
+/// Whether no snapshot of the newest data can be requested until `task` has ended.
+fn prevents_snapshot(_: &Instance, status: &Status, task: &Task) -> bool {
+    let stops_or_starts =
+        matches!(task.kind, TaskKind::DeleteInstance | TaskKind::HibernateInstance | TaskKind::WakeInstance);
+    (stops_or_starts || status.restore.is_replacing_data()) && !task.is_failing()
 }
 
 /// Runs `change` as a dry run, and fails if it would be refused.
