@@ -32,6 +32,7 @@ const TIMEOUT_MS: i64 = 300_000;
 const STORM_MS: i64 = 5000;
 /// How long clients write between the owner's snapshot and the first operation.
 const WRITING_MS: i64 = 500;
+const REQUEST_POLL_MS: i64 = 10;
 const RECOVERY_RETRY_MS: i64 = 1000;
 
 pub(super) struct Scenario {
@@ -355,6 +356,10 @@ impl Scenario {
         let deadline = self.sim.state().now + TIMEOUT_MS;
         while !is_done(&mut self.sim.state(), &self.id) {
             self.schedule.step();
+            if self.schedule.open_calls() > 0 {
+                // The schedule does not advance time while it can poll a request, even one that sleeps.
+                self.sim.state().advance(REQUEST_POLL_MS);
+            }
             self.stop_former_source();
             self.check_step()?;
 
