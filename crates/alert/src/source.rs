@@ -1,20 +1,29 @@
 //! Decides which alerts are firing and which are resolved.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use cetcd_core::{
     Instance,
+    base::clock::has_elapsed,
     report::{
         condition::{Condition, ConditionKind, Trait},
         margin,
     },
 };
-use cetcd_monitor::Monitor;
+use cetcd_monitor::{KeyDrop, Monitor};
 use cetcd_rules::diagnosis::{Diagnosis, alerting::is_alert};
 use cetcd_store::view::View;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{Alert, lag::RecentLag};
+
+/// After a start, the service's own checks have run within this time. Until then, a condition may be absent only because
+/// its check has not run.
+const FIRST_CHECKS_TIME: SignedDuration = SignedDuration::from_secs(5);
 
 /// A source of alerts.
 pub trait Source: Send + Sync + 'static {
@@ -36,6 +45,8 @@ pub struct InstanceAlerts {
     advise: Advise,
     reports_key_drops: bool,
     recent_lag: RecentLag,
+    /// When this process first checked the alerts.
+    started_at: OnceLock<Timestamp>,
 }
 
 impl InstanceAlerts {
@@ -54,6 +65,7 @@ impl InstanceAlerts {
             advise: Box::new(advise),
             reports_key_drops: false,
             recent_lag: RecentLag::default(),
+            started_at: OnceLock::new(),
         }
     }
 
@@ -62,10 +74,22 @@ impl InstanceAlerts {
     pub fn with_key_drops(self, reports_key_drops: bool) -> Self {
         Self { reports_key_drops, ..self }
     }
+
+    fn started_at(&self, now: Timestamp) -> Timestamp {
+        *self.started_at.get_or_init(|| now)
+    }
+
+    /// The counts of keys are only in memory. If an earlier process saw the fall, it is unknown whether they are back.
+    fn is_key_drop_over(&self, alert: &Alert, now: Timestamp) -> bool {
+        let was_seen_here =
+            alert.since >= self.started_at(now) || self.monitor.key_drops().contains_key(&alert.instance);
+        was_seen_here || !self.reports_key_drops || KeyDrop::has_alert_expired(alert.since, now)
+    }
 }
 
 impl Source for InstanceAlerts {
     fn firing(&self, now: Timestamp) -> Vec<Alert> {
+        self.started_at(now);
         let mut firing = Vec::new();
         let drops = if self.reports_key_drops { self.monitor.key_drops() } else { BTreeMap::new() };
         for id in self.view.instance_ids() {
@@ -98,8 +122,11 @@ impl Source for InstanceAlerts {
 
     fn is_resolved(&self, alert: &Alert, now: Timestamp) -> bool {
         let Some(instance) = self.view.instance(&alert.instance).map(|record| record.value) else { return true };
-        if instance.spec.requests.is_being_deleted() || alert.kind == ConditionKind::KeysKept {
+        if instance.spec.requests.is_being_deleted() {
             return true;
+        }
+        if alert.kind == ConditionKind::KeysKept {
+            return self.is_key_drop_over(alert, now);
         }
         if self.recent_lag.delays_resolution(alert, now) {
             return false;
@@ -111,7 +138,8 @@ impl Source for InstanceAlerts {
         }
         // After a start, a condition that is not known yet keeps its alert firing.
         let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
-            let is_gone = alert.kind.has(Trait::Optional) && !all.is_empty();
+            let was_checked = !all.is_empty() && has_elapsed(self.started_at(now), FIRST_CHECKS_TIME, now);
+            let is_gone = alert.kind.has(Trait::Optional) && was_checked;
             let is_dormant = self.view.status(&alert.instance).is_some_and(|status| status.is_dormant());
             return is_gone || (is_dormant && !alert.kind.has(Trait::Hibernated));
         };

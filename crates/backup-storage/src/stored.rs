@@ -282,6 +282,7 @@ impl StoredBackups {
                 restore_test: stored.restore_test.as_ref().map(to_restore_test_report),
                 test_wanted: false,
                 test_requested: false,
+                retested_failure: None,
                 read_back: None,
                 refusal: None,
                 shared_with: BTreeSet::new(),

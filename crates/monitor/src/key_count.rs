@@ -79,9 +79,14 @@ impl KeyDrop {
         Fact::KeysFell { from: self.from, to: self.to, id: id.to_string(), since: self.since }
     }
 
+    /// Whether the alert for a fall at this time has run out.
+    pub fn has_alert_expired(at: Timestamp, now: Timestamp) -> bool {
+        has_elapsed(at, ALERT_DURATION, now)
+    }
+
     /// Whether the fall is recent and the keys are still missing.
     pub fn is_alarming(&self, now: Timestamp) -> bool {
-        !self.has_recovered && !has_elapsed(self.at, ALERT_DURATION, now)
+        !self.has_recovered && !Self::has_alert_expired(self.at, now)
     }
 }
 

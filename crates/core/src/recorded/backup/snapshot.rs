@@ -69,6 +69,9 @@ pub struct Snapshot {
     /// The result of its last restore test.
     #[serde(rename = "drill")]
     pub restore_test: Option<RestoreTestReport>,
+    /// The restore test that failed, while a repeated one has no result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retested_failure: Option<RestoreTestReport>,
     /// Whether a restore test is due, regardless of its policy.
     #[serde(default, rename = "drill_wanted")]
     pub test_wanted: bool,
@@ -269,6 +272,7 @@ impl Snapshot {
             precedes_key_drop: false,
             fingerprint: None,
             restore_test: None,
+            retested_failure: None,
             test_wanted: false,
             test_requested: false,
             read_back: None,
@@ -364,9 +368,10 @@ impl Snapshot {
         self.restore_test.is_none() && self.read_back.is_none()
     }
 
-    /// Asks for a restore test on a person's behalf, and forgets the last result.
+    /// Asks for a restore test on a person's behalf. Of the last result, only a failure is remembered.
     pub fn request_test(&mut self) {
-        self.restore_test = None;
+        let failed = self.restore_test.take().filter(|test| !test.passed);
+        self.retested_failure = failed.or(self.retested_failure.take());
         self.read_back = None;
         self.test_wanted = true;
         self.test_requested = true;
@@ -376,6 +381,7 @@ impl Snapshot {
     /// Records the result of a restore test.
     pub fn record_restore_test(&mut self, report: RestoreTestReport) {
         self.restore_test = Some(report);
+        self.retested_failure = None;
         self.read_back = None;
         self.test_wanted = false;
         self.test_requested = false;

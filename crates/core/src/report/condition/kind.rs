@@ -264,7 +264,7 @@ conditions! {
     }
     /// Every member runs with the configuration that this release would start it with.
     MembersRefreshed {
-        Info, alert: "EtcdMembersOutdated", next: Status, traits: [],
+        Info, alert: "EtcdMembersOutdated", next: Status, traits: [Optional],
         trouble: "members need a restart after a cetcd upgrade" / "cetcd 升级后成员需要重启",
         advice: "The members get a rolling restart in the maintenance window (`maintenance.window`), a few instances at a time (`upgrade.concurrency`). No action is needed unless this lasts for two days. In that case, check that a window is set and that the instance is not paused."
             / "系统会在维护时段（`maintenance.window`）内逐个重启这些成员，每次只处理少数实例（`upgrade.concurrency`）。通常无需处理。若持续两天以上，请确认已设置维护时段，且实例未被暂停。",

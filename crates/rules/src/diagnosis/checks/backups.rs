@@ -173,7 +173,10 @@ fn check_deletions(instance: &Instance, snapshots: &[&Snapshot]) -> Finding {
 /// Checks that the last restore test passed, and that no due test has waited too long.
 fn check_restore_tests(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], now: Timestamp) -> Finding {
     let snapshots: &[&Snapshot] = &snapshots.iter().copied().filter(|s| !s.is_missing()).collect::<Vec<_>>();
-    let tested = snapshots.iter().filter_map(|snapshot| Some((snapshot, snapshot.restore_test.as_ref()?)));
+    let tested = snapshots.iter().filter_map(|snapshot| {
+        let report = snapshot.restore_test.as_ref().or(snapshot.retested_failure.as_ref())?;
+        Some((snapshot, report))
+    });
     let last = tested.max_by_key(|(_, restore_test)| restore_test.at);
     if let Some((snapshot, restore_test)) = last
         && !restore_test.passed
@@ -298,6 +301,11 @@ mod tests {
         let (holds, reason, since) = seen(&[policy("p", 600, 3)], &all, 300)[1].clone();
         assert!(!holds && reason == "snapshot p-100 failed its restore test: 3 keys are missing", "{reason}");
         assert_eq!(since, 150);
+
+        for _ in 0..2 {
+            all[0].request_test();
+            assert!(!seen(&[policy("p", 600, 3)], &all, 300)[1].0, "a repeated test proves nothing before it ends");
+        }
         all[1].restore_test = Some(RestoreTestReport { at: at(250), passed: true, message: String::new(), millis: 9 });
         assert!(seen(&[policy("p", 600, 3)], &all, 300)[1].0);
     }

@@ -2,9 +2,9 @@
 
 use cetcd_core::{
     Status,
-    base::presence::{Doubt, Presence},
+    base::presence::Doubt,
     desired::migration::Migration,
-    observed::{KeysHash, Observed, ObservedMember},
+    observed::{KeysHash, Observed},
     recorded::lineage::detection::History,
     report::finding::{Finding, Verdict},
     report::reason::{Fact, Reason},
@@ -82,9 +82,8 @@ pub fn check_hibernated_data(evidence: &Evidence<'_>) -> Finding {
 
     let lost = observed.members.iter().filter(|member| member.data.is_absent());
     let lost: Reason = lost.map(|member| Fact::HibernatedDataMissing { ordinal: member.ordinal }).collect();
-    let is_unconfirmed = |member: &ObservedMember| member.data == Presence::Unknown(Doubt::Unconfirmed);
-    if lost.is_empty() && observed.members.iter().any(is_unconfirmed) {
-        // The data was not found, so the condition must not pass. It fails once the loss is confirmed.
+    if lost.is_empty() && observed.members.iter().any(|member| member.data.doubt().is_some()) {
+        // The data was not seen, so the condition must not pass. It fails once the loss is confirmed.
         return Verdict::Unconfirmed.into();
     }
     Finding::from_problems(lost)
