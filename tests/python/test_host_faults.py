@@ -56,7 +56,7 @@ class Host:
 
 
 @contextlib.contextmanager
-def running(version: str, folder: Path, size: int, has_small_disk: bool = False) -> Iterator[Host]:
+def running(version: str, folder: Path, size: int, has_small_disk: bool = False, alert_after: int = 10) -> Iterator[Host]:
     wrapper = folder / "wrapper"
     wrapper.touch()
     versions = wrapped_versions(folder, f'$(cat "{wrapper}")')
@@ -69,7 +69,7 @@ def running(version: str, folder: Path, size: int, has_small_disk: bool = False)
             "CETCD_RECOVERY_POLICY": "automatic",
             "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}",
             # The first observation of an outage precedes the member's start, and so its error.
-            "CETCD_ALERTS_AFTER_SECONDS": "10",
+            "CETCD_ALERTS_AFTER_SECONDS": str(alert_after),
             "CETCD_MONITOR_INTERVAL_SECONDS": "1",
         }
         if has_small_disk:
@@ -229,3 +229,33 @@ def test_accept_loss_recovers_from_the_member_that_can_start(version: str, tmp_p
         cetcd(server, "recover", instance, "--accept-loss", "--yes", "--no-wait")
         until("the cluster serves", host.client.answers, 90)
         assert host.client.prefix("kept/")
+
+
+@pytest.mark.variant
+def test_alert_of_a_member_that_never_starts_keeps_firing(version: str, tmp_path: Path) -> None:
+    with running(version, tmp_path, 3, alert_after=0) as host:
+        starts = tmp_path / "starts"
+        starts.touch()
+        slow = tmp_path / "slow"
+        slow.write_text(f'#!/bin/sh\ncase "$*" in *--name*) echo >> "{starts}"; sleep 3;; esac\nexec "$@"\n')
+        slow.chmod(0o755)
+
+        def await_starts(more: int) -> None:
+            wanted = len(starts.read_text()) + more
+            until("the member was started again", lambda: len(starts.read_text()) >= wanted, 120)
+
+        host.server.stop()
+        host.members[0].kill()
+        host.wrapper.write_text(str(slow))
+        with listen_as(host.members[0]):
+            host.server.start()
+            until("the alert fires", lambda: host.receiver.heard("Reconciled"), 60)
+            await_starts(2)
+            host.server.kill()
+            host.server.start()
+            await_starts(1)
+            assert host.receiver.heard("Reconciled") == ["firing"]
+            assert host.receiver.heard("MembersHealthy") == ["firing"]
+
+        until("the alert resolves", lambda: host.receiver.heard("Reconciled") == ["firing", "resolved"], 120)
+        assert "MembersHealthy" not in problems(Sdk(host.server), host.instance)

@@ -142,9 +142,19 @@ impl Failure {
         Self { kind: FailureKind::Unresponsive, address: address.clone(), reason }
     }
 
+    /// A failure for a member that needs a login, while no password is left to try.
+    pub fn without_password(address: &Address) -> Self {
+        Self { kind: FailureKind::NotRoot, address: address.clone(), reason: "no password is accepted".to_owned() }
+    }
+
     /// Whether the member refused the request because of who sent it.
     pub fn needs_login(&self) -> bool {
         matches!(self.kind, FailureKind::NotRoot | FailureKind::OldToken)
+    }
+
+    /// Whether the member refused the request, and no login helped.
+    pub fn is_login_refused(&self) -> bool {
+        matches!(self.kind, FailureKind::NotRoot | FailureKind::WrongPassword)
     }
 
     /// Whether the member no longer accepts the request's token, as opposed to its user lacking a permission.

@@ -153,8 +153,33 @@ impl ClusterClient {
             }
             Err(failure) => {
                 session.member.record_failure();
+                if failure.is_login_refused() {
+                    return Err(Box::pin(self.check_without_login(&session, failure)).await);
+                }
                 Err(self.fail_health_check(target, failure))
             }
+        }
+    }
+
+    /// Returns the error for a member that refuses the login. That is `refusal` only if the member has a quorum.
+    ///
+    /// A member refuses its status at once, with or without a quorum. It checks the permission for a linearizable read
+    /// only after the quorum has responded.
+    async fn check_without_login(&self, session: &Session, refusal: Failure) -> Error {
+        let read = async {
+            let result = match session.send_quorum_read().await {
+                Err(error) if is_leader_change(&error) => session.send_quorum_read().await,
+                result => result,
+            };
+            result.or_else(|error| if is_permission_error(&error) { Ok(()) } else { Err(error) })
+        };
+
+        match session.send_once(self.options.timeout, Box::pin(read)).await {
+            Err(failure) if failure.kind == FailureKind::Learner => {
+                Error::LearnerNeedsLogin { address: session.target.address().clone() }
+            }
+            Err(failure) if !failure.needs_login() => self.fail_health_check(&session.target, failure),
+            _ => self.fail_health_check(&session.target, refusal),
         }
     }
 
@@ -210,6 +235,7 @@ impl ClusterClient {
                     learner.member.set_token(session.member.token());
                     return Ok(());
                 }
+                Ok(()) if !session.passwords.has_candidate() => why = Failure::without_password(other.address()),
                 Ok(()) => {}
                 Err(failure) => why = failure,
             }
@@ -271,11 +297,13 @@ pub(crate) fn timeout_message(longest: Duration) -> String {
 /// etcd fails the pending reads when a new leader is elected. That is no loss of quorum, so the check is repeated.
 async fn check_status_and_read(session: &Session) -> Result<PassedCheck, etcd_client::Error> {
     match check_once(session).await {
-        Err(etcd_client::Error::GRpcStatus(status)) if status.message() == "etcdserver: leader changed" => {
-            check_once(session).await
-        }
+        Err(error) if is_leader_change(&error) => check_once(session).await,
         result => result,
     }
+}
+
+fn is_leader_change(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message() == "etcdserver: leader changed")
 }
 
 async fn check_once(session: &Session) -> Result<PassedCheck, etcd_client::Error> {

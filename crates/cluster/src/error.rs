@@ -28,6 +28,12 @@ pub enum Error {
         /// etcd's message.
         reason: String,
     },
+    /// The member is a learner, and no voter accepts the login that it requires.
+    #[error("{address} is a learner, and no voting member accepts the control plane's login")]
+    LearnerNeedsLogin {
+        /// Its client address.
+        address: Address,
+    },
     /// An external cluster does not accept the stored credentials for the request.
     #[error("{address} rejected the credentials: {reason}. They must belong to an etcd user with the role root")]
     Rejected {

@@ -53,6 +53,8 @@ pub trait ClusterReader: Send + Sync + 'static {
     ///
     /// A member that accepts the connection but does not respond causes a timeout error. If the check needs a login,
     /// it waits for that as long as the member serves reads.
+    ///
+    /// [`Error::NotRoot`] and [`Error::Rejected`] prove that the member is a voter with a quorum.
     async fn probe(&self, target: &Target) -> Result<Serving, Error>;
 
     /// Like `probe`, but fails after `longest`. Use it if the quorum is known to be in doubt.

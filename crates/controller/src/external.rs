@@ -23,7 +23,6 @@ use cetcd_core::{
         status::Defragmenting,
         v2::V2Data,
     },
-    report::reason::Reason,
     security::certificates::IssuedCertificates,
 };
 use cetcd_rules::{
@@ -134,9 +133,7 @@ impl ExternalReconciler {
             self.hold.request(self.world.slots(), &self.id, now);
         }
         match &decision.step {
-            Step::Act(action) => {
-                self.perform_action(&instance, &status, cluster.as_ref(), action, &decision.because).await
-            }
+            Step::Act(action) => self.perform_action(&instance, &status, cluster.as_ref(), action, &decision).await,
             Step::Wait { .. } => Ok(ReconcileOutcome::Waiting),
             Step::Converged => {
                 self.hold.release();
@@ -264,7 +261,7 @@ impl ExternalReconciler {
         status: &Record<Status>,
         cluster: Option<&ExternalCluster>,
         action: &Action,
-        because: &Reason,
+        decision: &Decision,
     ) -> Result<ReconcileOutcome> {
         let now = self.world.now();
         let outcome = match (action, cluster) {
@@ -287,12 +284,13 @@ impl ExternalReconciler {
                     &status.value,
                     cluster,
                     action,
-                    because.clone(),
+                    decision.because.clone(),
                 );
                 started.await.map(|job| self.job = Some(job))
             }
         };
-        self.failure.record_outcome(outcome.as_ref().copied());
+        let rule = decision.rule.map_or("", |rule| rule.name);
+        self.failure.record_outcome(rule, action.name(), outcome.as_ref().copied());
         match outcome {
             Ok(()) if *action == Action::Forget => Ok(ReconcileOutcome::Gone),
             Ok(()) => Ok(ReconcileOutcome::Acted),

@@ -140,6 +140,9 @@ pub(crate) async fn observe(
         Box::pin(steps.ask_cluster_and_source(&members, &mut changes, memory)).await?;
     split::mark_learners_not_serving(instance, status, &source, &mut members);
     let ClusterReport { membership, alarms, revision, refused } = cluster;
+    if membership.is_some() {
+        member::mark_refusing_members_not_serving(&mut members);
+    }
     memory.abandoned_in_a_row = 0;
     let refused = refused.or(not_let_in);
     memory.was_refused = refused.is_some();

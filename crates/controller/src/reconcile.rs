@@ -190,11 +190,13 @@ impl Reconciler {
         self.jobs.hold_snapshots(&self.world, &instance.value, &status.value, &decision);
         let seen = RollbackInputs { inputs: &inputs, certificates: self.memory.certificates.as_deref() };
         let history = Box::pin(self.rollback.check(&self.world, &self.reading, seen)).await;
-        let round = Round { inputs, decision: &decision, failure, served: &self.served, history };
+        let result = self.failure.unrecorded_result();
+        let round = Round { inputs, decision: &decision, failure, result, served: &self.served, history };
         let status =
             match record_status(&self.world, &self.reading, &instance, &status, &round, &mut self.unrecorded).await {
                 Ok(status) => {
                     self.unrecorded.mark_writes_stored(now);
+                    self.failure.mark_recorded();
                     self.overlay.show_recorded(&self.id, &status.value);
                     self.overlay.mark_observed(&self.id, status.revision);
                     status
@@ -296,10 +298,11 @@ impl Reconciler {
         {
             return Reason::quoting(trouble).and(pods.refused_member.map(|ordinal| Fact::PodRefused { ordinal }));
         }
-        match self.failure.reason().or(observed.refused.as_deref()).or(not_open) {
+        match self.failure.reason().or(not_open) {
             _ if decision.step == Step::Converged => Reason::default(),
-            Some(words) if observed.refused.is_some() || self.failure.is_login_rejected() => {
-                Reason::quoting(words).and(Fact::AwaitsRootPassword)
+            _ if self.failure.is_login_rejected() => health::why_login_fails(status, observed),
+            other if observed.refused.is_some() => {
+                health::why_login_fails(status, observed).and(other.map_or_default(Reason::quoting))
             }
             Some(words) => Reason::quoting(words),
             None => health::why_crash_looping(status, observed),
@@ -352,14 +355,14 @@ impl Reconciler {
             }
         };
         log_and_count_action(&self.world, &self.metrics, &self.id, &done, &outcome);
-        let PlannedAction { action, because, .. } = done;
+        let PlannedAction { action, rule, because, .. } = done;
         if outcome.is_ok() {
             self.absences.confirm_if_removed_by(&action);
             self.transfers.track_action(&action);
             self.unrecorded.add_action_event(&action, &because, &instance.value, &status.value, self.world.clock.now());
         }
         self.failed_starts.record_result(&action, outcome.is_ok(), &status.value, self.world.clock.now());
-        self.failure.record_outcome(outcome.as_ref().copied());
+        self.failure.record_outcome(rule, action.name(), outcome.as_ref().copied());
         if outcome.is_ok() {
             operation::record_progress(&self.world, &subject, &action).await?;
         }

@@ -372,6 +372,11 @@ pub enum Health {
     NotServing(String),
     /// It served a linearizable read.
     Serving(Serving),
+    /// It serves its clients, but refuses cetcd's login and so does not report its status.
+    RefusesLogin {
+        /// Whether it has no vote. Otherwise its response proves a quorum.
+        learner: bool,
+    },
 }
 
 /// The status that a serving member reports.
@@ -511,8 +516,18 @@ impl ObservedMember {
     pub fn serving(&self) -> Option<&Serving> {
         match &self.health {
             Health::Serving(serving) => Some(serving),
-            Health::NotAsked | Health::NotServing(_) => None,
+            Health::NotAsked | Health::NotServing(_) | Health::RefusesLogin { .. } => None,
         }
+    }
+
+    /// Whether it serves as a voter or a learner, even if it refuses cetcd's login.
+    pub fn serves_reads(&self) -> bool {
+        matches!(self.health, Health::Serving(_) | Health::RefusesLogin { .. })
+    }
+
+    /// Whether it serves as a voter, and refuses cetcd's login.
+    pub fn is_refusing_voter(&self) -> bool {
+        self.health == Health::RefusesLogin { learner: false }
     }
 
     /// Whether its process exists and is known to have stopped running.
@@ -546,7 +561,7 @@ impl Defragmenting {
     pub fn may_still_run(&self, observed: &Observed, now: Timestamp) -> bool {
         let has_job = observed.defragmenting_member() == Some(self.ordinal);
         let member = observed.member(self.ordinal).filter(|member| member.process.may_run());
-        member.is_some_and(|member| has_job || member.serving().is_none())
+        member.is_some_and(|member| has_job || !member.serves_reads())
             && !has_elapsed(self.since, Self::MAX_DURATION, now)
     }
 }

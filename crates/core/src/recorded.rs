@@ -6,6 +6,7 @@ pub mod deletion;
 pub mod divergence;
 pub mod downgrade;
 pub mod external;
+pub mod failures;
 pub mod fingerprint;
 pub mod hibernation;
 pub mod host_fault;

@@ -4,6 +4,7 @@ pub mod action_events;
 pub mod activity;
 pub mod divergence;
 pub mod events;
+pub mod failures;
 pub mod hibernation;
 mod interruptions;
 pub mod journal;
@@ -23,7 +24,7 @@ use cetcd_core::{
     report::reason::Reason,
 };
 
-use self::last_served::LastServed;
+use self::{failures::ActionResult, last_served::LastServed};
 use crate::{
     changes::progress,
     cluster::inputs::Inputs,
@@ -39,6 +40,8 @@ pub struct Round<'a> {
     pub decision: &'a Decision,
     /// Why the last action failed. Empty if it did not.
     pub failure: Reason,
+    /// The result of the action since the last status, if there was one.
+    pub result: Option<&'a ActionResult>,
     /// When each member last served.
     pub served: &'a LastServed,
     /// The cluster's history, if it was checked.

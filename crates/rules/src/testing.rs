@@ -88,7 +88,14 @@ pub fn status_while_waiting(inputs: &Inputs<'_>) -> Status {
         Decision { rule: None, because: Reason::default(), step: Step::Wait { until: None }, runs_job: false };
     let served = &LastServed::default();
     next_status(
-        &Round { inputs: *inputs, decision: &decision, failure: Reason::default(), served, history: None },
+        &Round {
+            inputs: *inputs,
+            decision: &decision,
+            failure: Reason::default(),
+            result: None,
+            served,
+            history: None,
+        },
         None,
     )
 }

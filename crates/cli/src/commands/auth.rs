@@ -12,7 +12,10 @@ use cetcd_api::{
     actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest},
     values::ClientAuth,
 };
-use cetcd_core::{base::shell::quote, report::condition::ConditionKind};
+use cetcd_core::{
+    base::shell::quote,
+    report::{condition::ConditionKind, suggestion::Suggestion},
+};
 use clap::Subcommand;
 use console::Term;
 use secrecy::{ExposeSecret, SecretString};
@@ -27,7 +30,8 @@ use crate::{
     confirm,
     declaration::{Examples, InstanceName},
     output::{Ui, inform, one_line},
-    password::{new_from_stdin, new_from_variable},
+    password::{current_root_password, existing_from_stdin, new_from_stdin, new_from_variable},
+    steps,
 };
 
 /// Manage etcd authentication, users and roles
@@ -157,6 +161,9 @@ fn set_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Resu
     const PROMPT: &str = "New password for root: ";
 
     let ui = client.ui();
+    if awaits_root_password(client, id) {
+        return supply_password(client, id, source, wait);
+    }
     if status::is_enabled(client, id) == Some(true) {
         inform!(
             ui,
@@ -195,6 +202,25 @@ fn set_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Resu
         return Ok(());
     }
     inform!(ui, "Nothing was changed, because root has this password already.");
+    Ok(())
+}
+
+/// Whether cetcd cannot log in. False if the caller may not read the instance's health.
+fn awaits_root_password(client: &Client, id: &str) -> bool {
+    let Ok(Some(failing)) = failing_condition(client, id, ConditionKind::Reconciled) else { return false };
+    failing.next_step.as_ref().and_then(steps::read) == Some(Suggestion::SetPassword)
+}
+
+/// Gives cetcd the password that root already has. Somebody else has set it, so the rules for new ones do not apply.
+fn supply_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Result<()> {
+    let password = if source.password_stdin { Some(existing_from_stdin()?.into()) } else { current_root_password()? };
+    let password = password.with_context(|| {
+        format!("cetcd needs the password that root has now. Set {ROOT_PASSWORD_VARIABLE}, or use --password-stdin")
+    })?;
+
+    change_if_needed(client, id, &password_request(id, Some(&password)), wait)?;
+    warn_about_open_watches(client, id);
+    inform!(client.ui(), "cetcd has stored the password of root.");
     Ok(())
 }
 

@@ -19,13 +19,14 @@ pub(crate) async fn choose_member(
     let passing = |reason: String| BackupError { reason, cause: Cause::Passing };
     let targets = world.clusters().targets.resolve(instance, &status.members).await;
     let mut serving = Vec::new();
+    let mut refusal = None;
     for target in targets.map_err(|error| passing(error.to_string()))? {
-        if let Ok(said) = world.reader.status(&target).await
-            && Some(said.cluster_id) == status.cluster_id
-            && said.leader_id.is_some()
-            && !said.learner
-        {
-            serving.push((target, said));
+        match world.reader.status(&target).await {
+            Ok(said) if Some(said.cluster_id) == status.cluster_id && said.leader_id.is_some() && !said.learner => {
+                serving.push((target, said));
+            }
+            Err(error @ cetcd_cluster::Error::NotRoot { .. }) => refusal = Some(error.to_string()),
+            _ => {}
         }
     }
     let newest = serving.iter().map(|(_, said)| said.raft_index).max().unwrap_or(0);
@@ -34,7 +35,7 @@ pub(crate) async fn choose_member(
         let leads = said.leader_id == Some(said.member_id);
         ranking.source_sort_key(ReadSource { id: said.member_id, leads, lags: said.raft_index + MAX_LAG < newest })
     });
-    best.ok_or_else(|| passing("no member is serving".to_owned()))
+    best.ok_or_else(|| passing(refusal.unwrap_or_else(|| "no member is serving".to_owned())))
 }
 
 /// The cluster's revision, or `None` while no member serves a linearizable read.

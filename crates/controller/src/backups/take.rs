@@ -73,7 +73,10 @@ pub(crate) async fn take_now(
             }
             Err(refused) => Err(refused),
         },
-        None => Err(BackupError { reason: "no member is serving".to_owned(), cause: Cause::Passing }),
+        None => {
+            let reason = cluster.observed.refused.clone().unwrap_or_else(|| "no member is serving".to_owned());
+            Err(BackupError { reason, cause: Cause::Passing })
+        }
     };
     let took = world.clock.now().duration_since(since).as_secs_f64();
     world.backup_metrics.record_snapshot_attempt(taken.as_ref().ok().map(|taken| taken.contents.bytes), took);

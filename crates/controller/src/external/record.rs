@@ -3,15 +3,17 @@
 use cetcd_core::{
     Instance, Status, Task,
     observed::Observed,
-    report::finding::Finding,
     report::{condition::ConditionKind, reason::Reason},
 };
 use cetcd_rules::{
     changes::progress,
+    cluster::starts::FailedStarts,
+    diagnosis::assess::check_reconciled,
     plan::{Decision, Step},
     record::{
         activity,
         events::{for_status_change, report_conditions},
+        failures::failures_to_record,
     },
 };
 use cetcd_store::{Txn, records::Record};
@@ -34,7 +36,10 @@ impl ExternalReconciler {
         let task = self.reading.open_tasks().await?.into_iter().find(|task| task.value.kind.changes_instance());
         let failure = self.failure.reason().filter(|_| decision.step != Step::Converged);
         let failure = failure.map_or_default(Reason::quoting);
-        Finding::from_problems(failure.clone()).record(ConditionKind::Reconciled, &mut next.conditions, now);
+        let no_starts = FailedStarts::default();
+        let inputs = self.planner_inputs(&instance.value, &next, observed, &no_starts);
+        *next.failures = failures_to_record(&inputs, decision, self.failure.unrecorded_result());
+        check_reconciled(&next, &failure).record(ConditionKind::Reconciled, &mut next.conditions, now);
         let changing = task.as_ref().filter(|_| decision.step != Step::Converged).map(|task| task.value.kind);
         next.phase = progress::phase(&instance.value, Some(&next), changing, now);
         next.activity = activity::for_decision(decision, stored.value.activity.as_ref(), now);
@@ -70,6 +75,7 @@ impl ExternalReconciler {
             self.world.count_finished_task(&task.value);
         }
         self.events.mark_writes_stored(now);
+        self.failure.mark_recorded();
         self.overlay.show_recorded(id, &next);
         self.overlay.mark_observed(id, revision);
         Ok(Record { value: next, revision })

@@ -8,6 +8,7 @@ use cetcd_core::{
     base::presence::{Doubt, Presence},
     desired::migration::Migration,
     observed::{Health, ObservedMember, Process, Serving},
+    recorded::status::{MemberPhase, MemberRecord},
     security::certificates::CertificateFileState,
 };
 use cetcd_runtime::MemberView;
@@ -51,10 +52,16 @@ pub(super) async fn observe(
             match target(instance, record.client, certificates.as_deref()) {
                 Some(target) => match probe(world, &target, is_electing || is_cut_off).await {
                     Ok(serving) => Health::Serving(serving),
-                    Err(error) => {
-                        refused = is_root_login_rejected(&error).then(|| error.to_string());
-                        Health::NotServing(error.message_without_address())
+                    Err(error) if is_root_login_rejected(&error) => {
+                        refused = Some(error.to_string());
+                        if has_data_of_other_cluster(world, instance, status, record).await {
+                            Health::NotServing(error.message_without_address())
+                        } else {
+                            Health::RefusesLogin { learner: false }
+                        }
                     }
+                    Err(cetcd_cluster::Error::LearnerNeedsLogin { .. }) => Health::RefusesLogin { learner: true },
+                    Err(error) => Health::NotServing(error.message_without_address()),
                 },
                 None => Health::NotServing("its certificates are not in the store".to_owned()),
             }
@@ -113,6 +120,28 @@ pub(super) async fn observe(
         unlimited: view.and_then(|view| view.unlimited),
     };
     (seen, refused)
+}
+
+/// A member that refuses the login does not name its cluster, so its disk is read whenever it begins to serve.
+async fn has_data_of_other_cluster(world: &World, instance: &Instance, status: &Status, record: &MemberRecord) -> bool {
+    let is_replaced =
+        status.restore.in_progress().is_some_and(|begun| !begun.is_reversible()) || status.quorum.recovery().is_some();
+    if record.phase == MemberPhase::Running || status.cluster_id.is_none() || is_replaced {
+        return false;
+    }
+
+    let found = world.members.examine_data_dir(&instance.id, record.ordinal).await;
+    found.is_ok_and(|data| Some(data.cluster_id) != status.cluster_id)
+}
+
+/// If other voters accept the login, a member that refuses it has other users, and refuses its clients too.
+pub(super) fn mark_refusing_members_not_serving(members: &mut [ObservedMember]) {
+    if !members.iter().filter_map(ObservedMember::serving).any(|serving| !serving.learner) {
+        return;
+    }
+    for member in members.iter_mut().filter(|member| matches!(member.health, Health::RefusesLogin { .. })) {
+        member.health = Health::NotServing("it refuses cetcd's login, which other members accept".to_owned());
+    }
 }
 
 async fn probe(world: &World, target: &Target, is_urgent: bool) -> Result<Serving, cetcd_cluster::Error> {

@@ -58,7 +58,10 @@ pub(super) async fn observe(
                 through.push(target);
                 continue;
             }
-            Reply::Rejected => "it rejected cetcd's credentials".to_owned(),
+            Reply::Rejected => {
+                seen.rejects_credentials = true;
+                continue;
+            }
             Reply::NotServing { error, .. } | Reply::Unreachable(error) => error,
         };
         seen.error.get_or_insert(format!("{url}: {error}"));

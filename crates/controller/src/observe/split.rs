@@ -49,6 +49,7 @@ impl MigrationSides<'_> {
         let known = status.migration.iter().flat_map(|progress| &progress.source);
         seen.down = known.filter(|member| !member.removed).map(|member| member.id).collect();
         seen.serving.clear();
+        seen.rejects_credentials = false;
         seen.reaches.clear();
         Ok(false)
     }
@@ -91,10 +92,11 @@ pub(super) fn mark_learners_not_serving(
     members: &mut [ObservedMember],
 ) {
     let finishes = Migration::while_source_remains(instance, status).is_some_and(|open| open.goal == Goal::Finish);
-    let has_quorum =
-        !seen.serving.is_empty() || members.iter().filter_map(ObservedMember::serving).any(|own| !own.learner);
+    let votes =
+        |member: &ObservedMember| member.is_refusing_voter() || member.serving().is_some_and(|own| !own.learner);
+    let has_quorum = seen.has_quorum() || members.iter().any(votes);
     if finishes && !has_quorum && status.can_continue_hosted() {
-        for member in members.iter_mut().filter(|member| member.serving().is_some()) {
+        for member in members.iter_mut().filter(|member| member.serves_reads()) {
             member.health = Health::NotServing("it is a learner, and no voting member serves".to_owned());
         }
     }

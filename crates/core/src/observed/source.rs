@@ -9,6 +9,11 @@ use crate::{
 };
 
 impl ObservedSource {
+    /// Whether a voting member serves its clients.
+    pub fn has_quorum(&self) -> bool {
+        !self.serving.is_empty() || self.rejects_credentials
+    }
+
     /// Describes what the source has lost, by this observation or else by the status. Empty if it has lost nothing.
     pub fn describe_loss(&self, status: &Status) -> Reason {
         let recorded = status.migration.as_ref().map(|progress| &progress.forgotten);
@@ -35,6 +40,8 @@ impl Goal {
 pub struct ObservedSource {
     /// The voting members that served a linearizable read.
     pub serving: Vec<SourceContact>,
+    /// Whether a voting member serves its clients, but rejects cetcd's credentials.
+    pub rejects_credentials: bool,
     /// The IDs of the members that failed a health check at their own URL.
     pub down: Vec<u64>,
     /// The error of a failed health check.

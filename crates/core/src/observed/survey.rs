@@ -48,7 +48,7 @@ pub enum Reply {
     },
     /// A member of the cluster with this ID responded, which is not the attached cluster.
     OtherCluster(u64),
-    /// etcd rejected the credentials.
+    /// A voter with a quorum rejected the credentials.
     Rejected,
     /// The connection failed or was forbidden, for this reason.
     Unreachable(String),
@@ -120,6 +120,11 @@ impl Survey {
         self.contacts.iter().filter(|contact| contact.serving().is_some_and(|serving| !serving.learner))
     }
 
+    /// Whether a voter rejected the credentials. That proves a quorum too.
+    pub fn has_rejecting_voter(&self) -> bool {
+        self.contacts.iter().any(|contact| contact.reply == Reply::Rejected)
+    }
+
     /// The members that advertise `url`.
     fn advertisers(&self, url: &str) -> Vec<u64> {
         let listed = self.listed.iter().flatten();
@@ -156,7 +161,7 @@ impl Survey {
         ExternalStatus { members, serving: self.serving_voters().map(|contact| contact.url.clone()).collect() }
     }
 
-    /// Whether a member that did not serve counts as down. A rejected login shows nothing about its health, and a
+    /// Whether a member that did not serve counts as down. One that rejects the login serves its clients, and a
     /// learner cannot accept a login at all.
     fn is_down(&self, member: &ExternalMember) -> bool {
         let contact = member.url.as_deref().and_then(|url| self.contact_at(url));

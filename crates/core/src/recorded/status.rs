@@ -31,6 +31,7 @@ use crate::{
         alarms::RaisedAlarms,
         divergence::{Difference, UserCheck},
         external::ExternalStatus,
+        failures::Failures,
         hibernation::Hibernation,
         host_fault::HostFault,
         internet::PublicAddress,
@@ -157,6 +158,9 @@ pub struct Status {
     /// The instance's current conditions.
     #[serde(deserialize_with = "condition::known")]
     pub conditions: Vec<Condition>,
+    /// The failures that no retry has disproved yet.
+    #[serde(default, skip_serializing_if = "Failures::is_empty")]
+    pub failures: Box<Failures>,
     /// The latest series of faults that interrupted a member or the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interruptions: Option<Box<Interruptions>>,

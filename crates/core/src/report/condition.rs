@@ -101,6 +101,9 @@ pub fn title_override(reason: &Reason) -> Option<Text<&'static str>> {
         Fact::ArchiveTestOverdue { .. } | Fact::ArchiveOnlyReadBack => {
             Some(Text::new("the WAL archive's restore test is overdue", "WAL 归档的恢复测试已逾期"))
         }
+        Fact::LoginRefused | Fact::LoginWasRefused => {
+            Some(Text::new("cetcd cannot log in to etcd", "cetcd 无法登录 etcd"))
+        }
         Fact::PossibleClone { .. } => Some(Text::new("the service was moved or copied", "服务被迁移或复制过")),
         _ => planned_title(reason),
     }

@@ -201,7 +201,8 @@ pub fn member_phase(member: &ObservedMember) -> MemberPhase {
         (Process::Absent, _) => MemberPhase::Pending,
         (Process::Exited { .. }, _) => MemberPhase::Stopped,
         (_, Health::Serving(serving)) if serving.learner => MemberPhase::Learner,
-        (_, Health::Serving(_)) => MemberPhase::Running,
+        (_, Health::RefusesLogin { learner: true }) => MemberPhase::Learner,
+        (_, Health::Serving(_) | Health::RefusesLogin { .. }) => MemberPhase::Running,
         (_, Health::NotServing(_) | Health::NotAsked) => MemberPhase::Unhealthy,
     }
 }

@@ -11,7 +11,7 @@ use cetcd_core::{
     report::reason::{Fact, Reason},
 };
 
-use crate::cluster::{inputs::serves, unresponsive};
+use crate::cluster::{inputs::serves_clients, quorum_loss::has_quorum, unresponsive};
 
 /// Describes when and why an instance was paused.
 pub fn why_paused(pause: &Pause) -> Reason {
@@ -22,7 +22,7 @@ pub fn why_paused(pause: &Pause) -> Reason {
 /// Why the member does not serve with its data as a voter of the recorded cluster. Empty if it does.
 pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Reason {
     let ordinal = member.ordinal;
-    if serves(member, cluster_id) && member.data.is_presumed_present() {
+    if serves_clients(member, cluster_id) && member.data.is_presumed_present() {
         return Reason::default();
     }
     if member.is_terminating() {
@@ -43,13 +43,13 @@ pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Re
         (_, Health::NotServing(_)) if status.is_defragmenting(ordinal) => Fact::Defragmenting { ordinal },
         (_, Health::NotServing(why)) if is_starting(status, ordinal) => Fact::Starting { ordinal, error: why.clone() },
         (_, Health::NotServing(why)) => return why_unresponsive(status, member, why),
-        _ if serves(member, cluster_id) => Fact::LostItsData { ordinal },
+        _ if serves_clients(member, cluster_id) => Fact::LostItsData { ordinal },
         (_, Health::Serving(serving)) if serving.cluster_id != cluster_id => Fact::InOtherCluster {
             ordinal,
             cluster: format!("{:x}", serving.cluster_id),
             wanted: format!("{cluster_id:x}"),
         },
-        (_, Health::Serving(_)) => Fact::IsLearner { ordinal },
+        (_, Health::Serving(_) | Health::RefusesLogin { .. }) => Fact::IsLearner { ordinal },
         (_, Health::NotAsked) => Fact::NotAsked { ordinal },
     };
     fact.into()
@@ -135,8 +135,19 @@ pub(crate) fn failed_check_evidence(member: &ObservedMember) -> Reason {
 
 /// Names a crash-looping member and the cause. The next step waits for that member.
 pub fn why_crash_looping(status: &Status, observed: &Observed) -> Reason {
-    let member = observed.members.iter().find(|m| matches!(m.process, Process::Exited { quick_exits: 2.., .. }));
-    member.map_or_else(Reason::default, |member| why_exited(status, member))
+    observed.members.iter().find_map(|member| why_member_crash_loops(status, member)).unwrap_or_default()
+}
+
+/// Why the member exited, if it has done so repeatedly and was not started again yet.
+pub(crate) fn why_member_crash_loops(status: &Status, member: &ObservedMember) -> Option<Reason> {
+    matches!(member.process, Process::Exited { quick_exits: 2.., .. }).then(|| why_exited(status, member))
+}
+
+/// Reports that the cluster refuses cetcd's login, and what that means for its clients.
+pub fn why_login_fails(status: &Status, observed: &Observed) -> Reason {
+    let is_routed = observed.endpoint.serving && !observed.endpoint.backends.is_empty();
+    let are_served = is_routed && has_quorum(status, observed);
+    Reason::from(Fact::LoginRefused).and(are_served.then_some(Fact::ClientsAreServed)).and(Fact::AwaitsRootPassword)
 }
 
 pub(crate) fn why_unobserved(member: &ObservedMember) -> Option<Fact> {
@@ -150,7 +161,7 @@ pub(crate) fn why_source_is_down(status: &Status, observed: &Observed) -> Reason
     if source.serving.is_empty() && !source.describe_loss(status).is_empty() {
         return Fact::SourceIsSplit.into();
     }
-    if let Some(error) = source.error.clone().filter(|_| source.serving.is_empty()) {
+    if let Some(error) = source.error.clone().filter(|_| !source.has_quorum()) {
         return Fact::SourceUnreachable { error }.into();
     }
     let names =

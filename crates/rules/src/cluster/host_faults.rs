@@ -31,7 +31,7 @@ pub fn fault_to_record(inputs: &Inputs<'_>, record: &MemberRecord, failure: &Rea
     }
 
     let member = observed.member(record.ordinal)?;
-    if member.serving().is_some() || member.data.is_absent() || status.is_expected_down() {
+    if member.serves_reads() || member.data.is_absent() || status.is_expected_down() {
         return None;
     }
     if member.process.may_run() {

@@ -174,6 +174,12 @@ impl<'a> Inputs<'a> {
     }
 }
 
+/// Whether a member serves its clients as a voter, even if it refuses cetcd's login. A step that sends it a request, or
+/// that stops another member, needs [`serves`].
+pub fn serves_clients(member: &ObservedMember, cluster_id: u64) -> bool {
+    serves(member, cluster_id) || member.is_refusing_voter()
+}
+
 /// Whether a member serves as a voter of the cluster `cluster_id`.
 pub fn serves(member: &ObservedMember, cluster_id: u64) -> bool {
     member.serving().is_some_and(|s| s.cluster_id == cluster_id && !s.learner)

@@ -22,7 +22,11 @@ pub fn has_quorum(status: &Status, observed: &Observed) -> bool {
 pub fn has_serving_voter(status: &Status, members: &[ObservedMember]) -> bool {
     let is_restoring = status.restore.in_progress().is_some_and(|begun| !begun.is_reversible());
     let mut voters = members.iter().filter_map(ObservedMember::serving).filter(|member| !member.learner);
+
+    // A forced recovery keeps the clients away until cetcd can log in and end it.
+    let is_forced = status.quorum.recovery().is_some_and(|recovery| recovery.forced_at.is_some());
     voters.any(|member| is_restoring || Some(member.cluster_id) == status.cluster_id)
+        || (!is_forced && members.iter().any(ObservedMember::is_refusing_voter))
 }
 
 /// Explains a loss in which all remaining data belongs to another cluster, as with disks from before a restore.

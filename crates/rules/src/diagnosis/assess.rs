@@ -2,11 +2,12 @@
 
 use cetcd_core::{
     Status,
-    observed::Observed,
+    observed::{Observed, Process},
     recorded::lineage::detection::History,
     report::finding::{Finding, Verdict},
     report::{
         condition::{Condition, ConditionKind, Trait},
+        margin,
         reason::Reason,
     },
 };
@@ -70,7 +71,7 @@ const CHECKS: &[(ConditionKind, Check)] = &[
     (ConditionKind::NamespaceKept, Check::Always(objects::check_namespace)),
     (ConditionKind::VolumesExpanded, Check::Always(objects::check_volumes)),
     (ConditionKind::NodesSchedulable, Check::Always(objects::check_nodes)),
-    (ConditionKind::Reconciled, Check::Always(|evidence| Finding::from_problems(evidence.failure.clone()))),
+    (ConditionKind::Reconciled, Check::Always(|it| check_reconciled(it.inputs.status, it.failure))),
     (ConditionKind::Managed, Check::Always(upkeep::check_not_paused)),
     (ConditionKind::MembersRefreshed, Check::Always(upkeep::check_members_refreshed)),
     (ConditionKind::VersionSupported, Check::Always(upkeep::check_version)),
@@ -105,6 +106,9 @@ pub fn findings(evidence: &Evidence<'_>) -> impl Iterator<Item = (ConditionKind,
         if passes && status.cluster_id.is_some() && !was_read(kind, evidence.inputs.observed) {
             finding = Verdict::Unconfirmed.into();
         }
+        if finding.failure().is_none() && may_be_hidden(kind, &evidence.inputs) {
+            finding = Verdict::Unknown.into();
+        }
 
         if status.cluster_id.is_some()
             && let Verdict::Fails(symptoms) = &mut finding.verdict
@@ -119,6 +123,12 @@ pub fn findings(evidence: &Evidence<'_>) -> impl Iterator<Item = (ConditionKind,
             None => (kind, finding),
         }
     })
+}
+
+/// Checks that no step is failing. `failure` is the one that the last reconciliation showed, and may be empty during a
+/// retry.
+pub fn check_reconciled(status: &Status, failure: &Reason) -> Finding {
+    Finding::from_problems(if failure.is_empty() { status.failures.describe() } else { failure.clone() })
 }
 
 /// Whether the observation has the input of this check. Without it, the check finds no problem and proves nothing.
@@ -137,6 +147,21 @@ fn was_read(kind: ConditionKind, observed: &Observed) -> bool {
         | ConditionKind::ConnectionsLeft => observed.unobserved.is_none(),
         _ => true,
     }
+}
+
+/// Whether the condition fails, and a member that could not be inspected may still have its cause.
+fn may_be_hidden(kind: ConditionKind, inputs: &Inputs<'_>) -> bool {
+    let needs_every_member = matches!(
+        kind,
+        ConditionKind::DiskWithinLimit
+            | ConditionKind::DataReadable
+            | ConditionKind::ResourcesLimited
+            | ConditionKind::MembersRefreshed
+    );
+
+    needs_every_member
+        && margin::failing_condition(&inputs.status.conditions, kind).is_some()
+        && inputs.observed.members.iter().any(|member| member.process == Process::Unknown)
 }
 
 #[cfg(test)]

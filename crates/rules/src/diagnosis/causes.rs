@@ -76,7 +76,7 @@ causes! {
             .may_lose(&[Loss::Restore, Loss::Deletion]);
 
     PasswordUnknown:
-        "The cluster rejects cetcd's login as root. Its members can then look as if they were down."
+        "The cluster rejects cetcd's login as root. Members that exit are still restarted, and other repairs wait."
         => "`cetcd auth password`",
         CauseEntry::new(Any, is_cluster_wide_condition)
             .found_by(|it| awaits_password(it.status).then_some(Cause::PasswordUnknown));

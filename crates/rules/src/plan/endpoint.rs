@@ -12,9 +12,9 @@ use cetcd_core::{
 
 use super::{
     Action, Fact, Inputs, IntoPlan, ObservedMember, Plan, auth, internet, maintenance, membership, remedies, rolling,
-    serves, space,
+    space,
 };
-use crate::cluster::{member_ports, sickness};
+use crate::cluster::{inputs::serves_clients, member_ports, sickness};
 
 /// Routes clients to serving members if the endpoint has none.
 ///
@@ -34,7 +34,9 @@ pub(super) fn reopen(inputs: &Inputs<'_>) -> Option<Plan> {
 /// turned on first. An open endpoint stays open.
 fn may_open(inputs: &Inputs<'_>) -> bool {
     // While the endpoint is closed, a wake can be cancelled without another backup.
-    if inputs.status.hibernation.is_some() && inputs.serving_voters().is_empty() {
+    let serves =
+        !inputs.serving_voters().is_empty() || inputs.observed.members.iter().any(ObservedMember::is_refusing_voter);
+    if inputs.status.hibernation.is_some() && !serves {
         return false;
     }
     let is_wanted = inputs.instance.spec.cluster.auth.enabled == Some(true);
@@ -131,12 +133,14 @@ fn without_stopping(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<Socke
 /// Without present backends, all members are used, except those that respond for another cluster or as learners.
 fn wanted_backends(status: &Status, observed: &Observed, cluster_id: u64) -> Vec<SocketAddr> {
     if !serving_client_addresses(status, observed, cluster_id).is_empty() {
-        return client_addresses(status, observed, |member| serves(member, cluster_id) || member.is_overloaded());
+        return client_addresses(status, observed, |member| {
+            serves_clients(member, cluster_id) || member.is_overloaded()
+        });
     }
     // If a quorum is seen to run, it will soon elect a leader, and the unobserved members are the ones cut off.
     let running = client_addresses(status, observed, |m| m.process == Process::Running).len();
     let is_cut_off = |m: &ObservedMember| m.process == Process::Unknown && running >= quorum(status.members.len());
-    let unresponsive = client_addresses(status, observed, |m| m.serving().is_none() && !is_cut_off(m));
+    let unresponsive = client_addresses(status, observed, |m| !m.serves_reads() && !is_cut_off(m));
     let kept: Vec<SocketAddr> =
         unresponsive.iter().filter(|client| observed.endpoint.backends.contains(client)).copied().collect();
     if kept.is_empty() { unresponsive } else { kept }
@@ -144,7 +148,7 @@ fn wanted_backends(status: &Status, observed: &Observed, cluster_id: u64) -> Vec
 
 /// The client addresses of the serving voters of this cluster.
 pub fn serving_client_addresses(status: &Status, observed: &Observed, cluster_id: u64) -> Vec<SocketAddr> {
-    client_addresses(status, observed, |member| serves(member, cluster_id))
+    client_addresses(status, observed, |member| serves_clients(member, cluster_id))
 }
 
 fn client_addresses(status: &Status, observed: &Observed, wanted: impl Fn(&ObservedMember) -> bool) -> Vec<SocketAddr> {

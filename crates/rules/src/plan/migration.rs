@@ -106,7 +106,12 @@ fn close_endpoint(inputs: &Inputs<'_>) -> Option<Action> {
 }
 
 fn await_member_list(inputs: &Inputs<'_>) -> Plan {
-    wait(inputs, Reason::from(Fact::MembersNotListed).and(why_source_is_down(inputs.status, inputs.observed)))
+    wait(inputs, Reason::from(Fact::MembersNotListed).and(why_source_is_unusable(inputs)))
+}
+
+fn why_source_is_unusable(inputs: &Inputs<'_>) -> Reason {
+    let rejection = inputs.observed.source.rejects_credentials.then_some(Fact::CredentialsRejected);
+    why_source_is_down(inputs.status, inputs.observed).and(rejection)
 }
 
 /// Waits for a change, or until a dead member may be restarted.
@@ -146,7 +151,7 @@ fn join_source(inputs: &Inputs<'_>, census: &MigrationMembers<'_>) -> Plan {
         );
     }
     if inputs.observed.source.serving.is_empty() {
-        return wait(inputs, Reason::from(Fact::AwaitsSource).and(why_source_is_down(inputs.status, inputs.observed)));
+        return wait(inputs, Reason::from(Fact::AwaitsSource).and(why_source_is_unusable(inputs)));
     }
     // Finishing cannot be aborted, so a learner that could not be promoted then must not count as ready.
     if let Some(objection) =

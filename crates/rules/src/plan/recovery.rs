@@ -21,7 +21,11 @@ use super::{
     recovery_source::{self, Source},
     restart, unresponsive,
 };
-use crate::cluster::{membership::UNKNOWN_MEMBER_START_TIMEOUT, quorum_loss::assess, salvage::is_repaired};
+use crate::cluster::{
+    membership::UNKNOWN_MEMBER_START_TIMEOUT,
+    quorum_loss::{assess, has_quorum},
+    salvage::is_repaired,
+};
 
 /// How long the survivor may take to serve after a forced start, before it is forced again.
 pub const FORCED_START_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
@@ -76,7 +80,7 @@ pub(super) fn advance(inputs: &Inputs<'_>) -> Option<Plan> {
     }
     // A survivor that has served alone needs no more force.
     let is_bumped = bump::has_bumped_data(inputs.instance, recovery, member);
-    let has_served = is_bumped || bump::is_staging(inputs);
+    let has_served = is_bumped || bump::is_staging(inputs) || member.is_refusing_voter();
     let due_again = recovery.forced_at.map(|at| at.saturating_add(FORCED_START_TIMEOUT).unwrap_or(inputs.now));
     let due_again = due_again.filter(|_| !has_served);
     if !has_served && due_again.is_none_or(|at| at <= inputs.now) {
@@ -109,15 +113,16 @@ fn continue_with_serving_members(inputs: &Inputs<'_>, recovery: &Recovery) -> Op
     if bump::bumped_cluster(instance, recovery, observed).is_some() {
         return Some(end());
     }
-    if observed.membership.is_none() || inputs.serving_voters().is_empty() {
-        return None;
-    }
+    let is_listed = observed.membership.is_some() && !inputs.serving_voters().is_empty();
     // The quorum has returned, and nothing needs to be forced.
     if recovery.forced_at.is_none() {
-        return Some(Action::EndRecovery { forced: false }.because(serves));
+        let has_returned = is_listed || (observed.refused.is_some() && has_quorum(status, observed));
+        return has_returned.then(|| Action::EndRecovery { forced: false }.because(serves));
     }
 
-    let alone = inputs.voters() == 1 && inputs.serving_voters().iter().any(|(server, _)| server.ordinal == ordinal);
+    let alone = is_listed
+        && inputs.voters() == 1
+        && inputs.serving_voters().iter().any(|(server, _)| server.ordinal == ordinal);
     alone.then(|| bump::stage(inputs, recovery).unwrap_or_else(end))
 }
 

@@ -5,7 +5,8 @@ use cetcd_core::{
     security::certificates::CertificateFileState,
 };
 
-use super::{Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Plan, Process, Timestamp, serves};
+use super::{Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Plan, Process, Timestamp};
+use crate::cluster::inputs::serves_clients;
 
 /// Restarts the dead members that have their data and whose backoff has expired.
 ///
@@ -28,13 +29,14 @@ pub(super) fn restart_dead_members(inputs: &Inputs<'_>) -> Option<Plan> {
 /// Whether the cluster lists the member, or the list cannot be obtained.
 ///
 /// Starting a member without the list is safe, because the others reject a removed one. The list is waited for if a
-/// member serves, or if one runs with an expired certificate and will respond once that is replaced.
+/// member serves and accepts cetcd's login, or if one runs with an expired certificate and will respond once that is
+/// replaced.
 pub(super) fn may_be_listed(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
     let will_list =
         |member: &ObservedMember| member.process == Process::Running && member.presents == CertificateFileState::Ended;
     let observed = inputs.observed;
-    let none_lists =
-        observed.membership.is_none() && inputs.serving_voters().is_empty() && !observed.members.iter().any(will_list);
+    let can_ask = observed.refused.is_none() && !inputs.serving_voters().is_empty();
+    let none_lists = observed.membership.is_none() && !can_ask && !observed.members.iter().any(will_list);
     inputs.peer(record).is_some() || none_lists
 }
 
@@ -94,12 +96,15 @@ fn backoff_expiry(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedM
 
 /// Holds back all changes while a member does not serve.
 pub(super) fn await_members(inputs: &Inputs<'_>) -> Option<Plan> {
-    let is_down = |member: Option<&ObservedMember>| !member.is_some_and(|m| serves(m, inputs.cluster_id()));
+    let is_down = |member: Option<&ObservedMember>| !member.is_some_and(|m| serves_clients(m, inputs.cluster_id()));
     let down: Vec<u32> =
         inputs.members().filter(|(_, member)| is_down(*member)).map(|(record, _)| record.ordinal).collect();
     let (_, until) = due_for_start(inputs, inputs.observed_members());
     if !down.is_empty() {
         return Some(Plan::wait(until, inputs.why_down(&down)));
+    }
+    if inputs.observed.refused.is_some() {
+        return Some(Plan::wait(until, Fact::AwaitsRootPassword));
     }
     // A member that is stopped now might not come back.
     let unknown = |(record, member): (&MemberRecord, &ObservedMember)| {

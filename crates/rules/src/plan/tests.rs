@@ -36,6 +36,7 @@ mod objects;
 mod planned_stop;
 mod put_back;
 mod recovery;
+mod refused_login;
 mod release;
 mod remedies;
 mod requested;

@@ -96,7 +96,7 @@ pub(super) fn planned_restart_fact(
 pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMember) -> bool {
     let runs = |member: &ObservedMember| member.process == Process::Running && member.data.is_present();
     let is_excused = status.is_defragmenting(member.ordinal) && !member.is_frozen();
-    if !runs(member) || member.serving().is_some() || is_excused {
+    if !runs(member) || member.serves_reads() || is_excused {
         return false;
     }
     if observed.membership.is_some() || status.cluster_id.is_none() || member.is_frozen() {

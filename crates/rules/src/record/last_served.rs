@@ -47,7 +47,7 @@ fn runs_with_data(member: &ObservedMember) -> bool {
 }
 
 fn serves(member: &ObservedMember) -> bool {
-    member.serving().is_some_and(|serving| !serving.learner)
+    member.is_refusing_voter() || member.serving().is_some_and(|serving| !serving.learner)
 }
 
 #[cfg(test)]

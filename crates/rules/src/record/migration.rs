@@ -85,7 +85,7 @@ pub fn update_status(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
         identity.learner &= !observed.source.voting.contains(&identity.member_id);
     }
     // Hosted members that are cut off from a serving source have nothing to recover.
-    let is_recoverable = migration.goal == Goal::Finish && observed.source.serving.is_empty();
+    let is_recoverable = migration.goal == Goal::Finish && !observed.source.has_quorum();
     if !is_recoverable && next.quorum.recovery().is_none() {
         next.quorum = QuorumState::Held;
     }

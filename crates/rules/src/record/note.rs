@@ -8,7 +8,7 @@ use cetcd_core::{
     security::certificates::RotationStage,
 };
 
-use super::{Round, divergence::next_repair_count, hibernation, migration, planned_stop, sickness, trust};
+use super::{Round, divergence::next_repair_count, failures, hibernation, migration, planned_stop, sickness, trust};
 use crate::{
     changes::progress,
     cluster::{
@@ -34,6 +34,7 @@ pub(super) fn updated_status(round: &Round<'_>) -> Status {
     update_data(&mut next, round);
     update_quorum(&mut next, &round.inputs);
     update_lifecycle(&mut next, round);
+    *next.failures = failures::failures_to_record(&round.inputs, round.decision, round.result);
 
     next
 }
@@ -93,9 +94,11 @@ fn update_observed_member(record: &mut MemberRecord, member: &ObservedMember, ro
         record.node.clone_from(&member.node);
     }
 
+    if member.serves_reads() {
+        record.restarted_unresponsive = 0;
+    }
     if let Some(serving) = member.serving() {
         record.version = Some(serving.version.clone());
-        record.restarted_unresponsive = 0;
         record.metrics_socket |= !member.outdated;
         if member.started_with.as_deref() == Some(record.run.config_line().as_str()) {
             record.moved_from = None;
@@ -104,7 +107,7 @@ fn update_observed_member(record: &mut MemberRecord, member: &ObservedMember, ro
 
     // A member has joined once it serves, or the cluster lists it with its name.
     let is_listed = membership::member_list_entry(status, observed, record).is_some_and(|peer| peer.started);
-    record.adding &= !is_listed && member.serving().is_none();
+    record.adding &= !is_listed && !member.serves_reads();
     round.served.update_record(record, member);
 }
 

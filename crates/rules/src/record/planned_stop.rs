@@ -17,7 +17,7 @@ use cetcd_core::{
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    cluster::inputs::{Inputs, serves},
+    cluster::inputs::{Inputs, serves, serves_clients},
     plan::Step,
 };
 
@@ -44,7 +44,7 @@ pub fn stop_to_record(inputs: &Inputs<'_>, ordinal: u32, decision: &Step) -> Opt
         return None;
     }
 
-    let is_up = serves(member, inputs.status.cluster_id?) && member.data.is_presumed_present();
+    let is_up = serves_clients(member, inputs.status.cluster_id?) && member.data.is_presumed_present();
     if let Some(stop) = record.planned_stop.filter(|stop| stop.cause == Cause::Membership && record.retired) {
         return stop_of_retired_member(stop, ordinal, is_up, decision).filter(|stop| !stop.has_expired(inputs.now));
     }

@@ -76,6 +76,8 @@ with_deletion_facts! {
     KeepsEnding { ordinal: u32, times: u32, error: String }
         "member {ordinal} is crash-looping ({times} crashes in a row): {error}"
         / "成员 {ordinal} 反复崩溃（已连续 {times} 次）：{error}",
+    NotServedSinceCrashes { ordinal: u32, because: Reason }
+        "member {ordinal} has not served since its last exit: {because}" / "成员 {ordinal} 自上次退出后尚未提供服务：{because}",
     KeepsBeingEnded { ordinal: u32, times: u32 }
         "member {ordinal} is crash-looping ({times} crashes in a row). Its log shows no error, so its disk is full or something killed it. Check `df`, and `journalctl -k` for out-of-memory kills"
         / "成员 {ordinal} 反复崩溃（已连续 {times} 次）。日志中没有错误，应是磁盘已满或被外部终止。请用 `df` 检查磁盘，并用 `journalctl -k` 查看是否因内存不足",
@@ -606,8 +608,6 @@ with_deletion_facts! {
     AuthUnknown "the cluster did not report whether authentication is on" / "集群未返回认证是否开启",
     AuthIsOff "authentication is off but should be on" / "认证处于关闭状态，期望为开启",
     AuthIsOn "authentication is on but should be off" / "认证处于开启状态，期望为关闭",
-    AwaitsRootPassword
-        "changes and repairs wait until cetcd can log in as root" / "在 cetcd 能以 root 登录之前，变更和修复都会等待",
     PasswordIsNew "the new root password has not been applied yet" / "root 的新密码尚未生效",
 
     // Quarantine.

@@ -46,7 +46,7 @@ pub(super) fn voters<'a>(status: &Status, observed: &'a Observed, vitals: Option
 
 impl Voter<'_> {
     pub fn serves(&self) -> bool {
-        self.member.serving().is_some()
+        self.member.serves_reads()
     }
 
     pub fn fsync_micros(&self) -> Option<u64> {

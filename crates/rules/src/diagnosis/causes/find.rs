@@ -43,7 +43,7 @@ fn reports_fact(status: &Status, is_match: impl Fn(&Fact) -> bool) -> bool {
     status.conditions.iter().flat_map(|one| one.reason.facts()).any(is_match)
 }
 
-/// Whether the cluster rejects every root password that cetcd knows.
+/// Whether a member that serves rejects every root password that cetcd knows.
 pub fn awaits_password(status: &Status) -> bool {
     failing_facts(status, ConditionKind::Reconciled).any(|fact| *fact == Fact::AwaitsRootPassword)
 }

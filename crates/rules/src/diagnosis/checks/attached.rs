@@ -212,8 +212,7 @@ pub fn contact_failure(attachment: &Attachment, contact: &Contact) -> Option<Fac
 
 fn check_access(attachment: &Attachment, survey: &Survey) -> Finding {
     let responds = survey.contacts.iter().any(|contact| contact.member_id().is_some());
-    let is_rejected = survey.contacts.iter().any(|contact| contact.reply == Reply::Rejected);
-    if survey.details.is_password_wrong || (is_rejected && !responds) {
+    if survey.details.is_password_wrong || (survey.has_rejecting_voter() && !responds) {
         return finding_from_problems([Fact::CredentialsRejected]);
     }
     finding_from_problems(
@@ -222,7 +221,7 @@ fn check_access(attachment: &Attachment, survey: &Survey) -> Finding {
 }
 
 fn check_quorum(survey: &Survey) -> Finding {
-    if survey.serving_voters().next().is_some() {
+    if survey.serving_voters().next().is_some() || survey.has_rejecting_voter() {
         return finding_from_problems([]);
     }
     let failed = survey.contacts.iter().find_map(|contact| match &contact.reply {
@@ -236,7 +235,11 @@ fn check_quorum(survey: &Survey) -> Finding {
 
 fn check_members(status: &Status, survey: &Survey) -> Finding {
     let all = status.external_members();
-    if all.iter().all(|member| member.phase.is_none()) {
+    let rejects = |member: &ExternalMember| {
+        let contact = member.url.as_deref().and_then(|url| survey.contact_at(url));
+        contact.is_some_and(|contact| contact.reply == Reply::Rejected)
+    };
+    if all.iter().all(|member| member.phase.is_none() && !rejects(member)) {
         return unconfirmed();
     }
     let down = all.iter().filter(|member| member.phase == Some(MemberPhase::Unhealthy));

@@ -37,7 +37,8 @@ pub fn check_healthy(evidence: &Evidence<'_>) -> Finding {
     let Some(cluster_id) = status.cluster_id else {
         let has_begun = !observed.issued.leaves.is_empty();
         return if has_begun {
-            Finding::from_problems(why_crash_looping(status, observed))
+            let exited = why_crash_looping(status, observed);
+            Finding::from_problems(if exited.is_empty() { status.failures.describe_crash_loop() } else { exited })
         } else {
             Verdict::Unknown.into()
         };
@@ -64,7 +65,7 @@ pub fn check_healthy(evidence: &Evidence<'_>) -> Finding {
 /// Whether the quorum depends on members that serve without their data. It is lost for good when their processes exit.
 fn is_quorum_doomed(status: &Status, observed: &Observed, cluster_id: u64) -> bool {
     let (up, voters) = count_voters(status, observed, cluster_id);
-    up < quorum(voters) && observed.members.iter().any(|member| member.serving().is_some() && member.data.is_absent())
+    up < quorum(voters) && observed.members.iter().any(|member| member.serves_reads() && member.data.is_absent())
 }
 
 /// Reports members that were removed and have no successor yet. Members that a pending resize will add are not missing.

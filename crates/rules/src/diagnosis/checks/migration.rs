@@ -3,7 +3,7 @@
 use cetcd_core::{
     Status,
     desired::migration::{Goal, Migration},
-    observed::{ObservedMember, Process},
+    observed::{Health, ObservedMember, Process},
     report::finding::{Finding, Verdict},
     report::{
         condition::{Condition, ConditionKind, Severity},
@@ -17,6 +17,7 @@ use crate::{
         census::MigrationMembers,
         health::{why_down, why_source_is_down},
         inputs::Inputs,
+        quorum_loss::has_quorum,
     },
     diagnosis::assess::Evidence,
 };
@@ -38,7 +39,7 @@ fn describe_members_down(inputs: &Inputs<'_>, cluster_id: u64) -> Reason {
     let Inputs { status, observed, .. } = *inputs;
     let has_joined = |member: &&ObservedMember| {
         let is_learner = member.serving().is_some_and(|serving| serving.learner && serving.cluster_id == cluster_id);
-        member.process != Process::Absent && !is_learner
+        member.process != Process::Absent && !is_learner && member.health != Health::RefusesLogin { learner: true }
     };
 
     let hosted = observed.members.iter().filter(has_joined);
@@ -47,8 +48,9 @@ fn describe_members_down(inputs: &Inputs<'_>, cluster_id: u64) -> Reason {
 }
 
 fn lost_quorum(evidence: &Evidence<'_>) -> Option<Fact> {
-    let observed = evidence.inputs.observed;
-    if observed.membership.is_some() || !observed.source.serving.is_empty() {
+    let Inputs { status, observed, .. } = evidence.inputs;
+    let is_refused_with_quorum = observed.refused.is_some() && has_quorum(status, observed);
+    if observed.membership.is_some() || observed.source.has_quorum() || is_refused_with_quorum {
         return None;
     }
 

@@ -2,9 +2,11 @@
 
 use cetcd_core::{
     Instance, Status,
-    observed::{Health, Observed, Process, liveness::Liveness},
+    base::presence::{Doubt, Presence},
+    observed::{Health, Observed, ObservedMember, Process, liveness::Liveness},
     recorded::{
         backup::StorageHealth,
+        hibernation::{Hibernation, Stage},
         status::{Defragmenting, FailedUpgrade, Phase, UpgradeState},
     },
     report::{
@@ -160,6 +162,44 @@ fn silent_member_keeps_its_warnings_about_space() {
 
         world.observe(3, |_| ());
         assert_eq!(kinds.map(|kind| world.stored(kind)), [Some(true); 2]);
+    }
+}
+
+#[test]
+fn uninspected_member_keeps_its_warnings() {
+    let hide = |observed: &mut Observed| {
+        let doubt = Doubt::Unobserved { since: at(2), error: "no route to host".to_owned() };
+        observed.members[0] =
+            ObservedMember { process: Process::Unknown, data: Presence::Unknown(doubt), ..ObservedMember::absent(0) };
+    };
+    let kinds = [ConditionKind::DiskWithinLimit, ConditionKind::ResourcesLimited, ConditionKind::MembersRefreshed];
+    let mut world = World::new(3);
+    world.observe(1, |observed| {
+        let member = &mut observed.members[0];
+        member.disk_bytes = u64::MAX;
+        member.unlimited = Some("no cgroup".to_owned());
+        member.outdated = true;
+    });
+
+    world.observe(2, hide);
+    assert_eq!(kinds.map(|kind| world.stored(kind)), [Some(false); 3]);
+
+    world.observe(3, |_| ());
+    assert_eq!(kinds.map(|kind| world.stored(kind)), [Some(true), Some(true), None]);
+}
+
+#[test]
+fn unobserved_hibernated_member_keeps_its_missing_data() {
+    let mut world = World::new(1);
+    world.status.hibernation = Some(Hibernation { stage: Stage::Asleep, since: at(0) });
+    let unobserved = Presence::Unknown(Doubt::Unobserved { since: at(2), error: "no route to host".to_owned() });
+
+    for (second, data) in [(1, Presence::Absent), (2, unobserved)] {
+        world.observe(second, |observed| {
+            exit(observed);
+            observed.members[0].data = data;
+        });
+        assert_eq!(world.stored(ConditionKind::HibernatedDataPresent), Some(false));
     }
 }
 

@@ -1,8 +1,17 @@
-//! The facts about connections from before access was narrowed.
+//! The facts about cetcd's own login, and about connections from before access was narrowed.
 
 /// Declares the facts that are passed in, together with those of this file.
 macro_rules! with_access_facts { ($($other:tt)+) => { with_bump_facts! {
     $($other)+
+
+    // cetcd's login.
+    LoginRefused "etcd accepts no password that cetcd has for root" / "etcd 不接受 cetcd 保存的任何 root 密码",
+    ClientsAreServed "the cluster has quorum, and clients are served" / "集群满足法定人数，客户端可正常访问",
+    AwaitsRootPassword
+        "changes, snapshots and replacements of members wait until cetcd can log in as root"
+        / "在 cetcd 能以 root 登录之前，变更、快照和成员替换都会等待",
+    LoginWasRefused
+        "etcd refused cetcd's login as root when the cluster last served" / "集群上次提供服务时，etcd 拒绝了 cetcd 的 root 登录",
 
     // Open connections.
     AccessNarrowed

@@ -148,13 +148,30 @@ fn replaced_member_takes_the_free_ordinal() {
 
 #[test]
 fn quorum_is_unknown_while_the_cluster_is_inaccessible() {
-    for reply in [refused(), Reply::Rejected, Reply::OtherCluster(8)] {
+    for reply in [refused(), Reply::OtherCluster(8)] {
         let cut_off = Survey { listed: None, alarms: None, ..survey(3, (1..=3).map(|id| (url(id), reply.clone()))) };
         let status = status_after(&[url(1)], &[healthy(), cut_off]);
         assert!(failing(&status).contains(&(ConditionKind::ClusterAccessible, Severity::Critical)), "{reply:?}");
         assert_eq!((find(&status, ConditionKind::Quorum), find(&status, ConditionKind::SpaceLeft)), (None, None));
         assert_eq!(status.external_members().len(), 3);
     }
+}
+
+#[test]
+fn rejected_login_ends_an_outage_and_is_no_outage_itself() {
+    let all = |reply: &dyn Fn(u64) -> Reply| Survey {
+        listed: None,
+        alarms: None,
+        ..survey(3, (1..=3).map(|id| (url(id), reply(id))))
+    };
+    let lost = all(&|member_id| Reply::NotServing { member_id, error: "no leader".to_owned() });
+    let status = status_after(&[url(1)], &[healthy(), lost, all(&|_| Reply::Rejected)]);
+
+    assert!(failing(&status).contains(&(ConditionKind::ClusterAccessible, Severity::Critical)));
+    for kind in [ConditionKind::Quorum, ConditionKind::MembersHealthy] {
+        assert!(find(&status, kind).unwrap().holds, "{kind:?}");
+    }
+    assert_eq!(find(&status, ConditionKind::SpaceLeft), None);
 }
 
 #[test]
