@@ -7,7 +7,11 @@ use cetcd_core::{
     observed::{KeysHash, Observed},
     recorded::lineage::detection::History,
     report::finding::{Finding, Verdict},
-    report::reason::{Fact, Reason},
+    report::{
+        condition::ConditionKind,
+        margin,
+        reason::{Fact, Reason},
+    },
 };
 
 use super::migration;
@@ -82,7 +86,11 @@ pub fn check_hibernated_data(evidence: &Evidence<'_>) -> Finding {
 
     let lost = observed.members.iter().filter(|member| member.data.is_absent());
     let lost: Reason = lost.map(|member| Fact::HibernatedDataMissing { ordinal: member.ordinal }).collect();
-    if lost.is_empty() && observed.members.iter().any(|member| member.data.doubt().is_some()) {
+
+    // On Kubernetes, no pod reports on the volumes, so other doubts only keep an earlier failure.
+    let was_lost = margin::failing_condition(&status.conditions, ConditionKind::HibernatedDataPresent).is_some();
+    let is_unseen = |doubt: &Doubt| was_lost || *doubt == Doubt::Unconfirmed;
+    if lost.is_empty() && observed.members.iter().any(|member| member.data.doubt().is_some_and(is_unseen)) {
         // The data was not seen, so the condition must not pass. It fails once the loss is confirmed.
         return Verdict::Unconfirmed.into();
     }
