@@ -2,12 +2,16 @@
 
 use cetcd_core::{
     Status,
-    base::presence::{Doubt, Presence},
+    base::presence::Doubt,
     desired::migration::Migration,
-    observed::{KeysHash, Observed, ObservedMember},
+    observed::{KeysHash, Observed},
     recorded::lineage::detection::History,
     report::finding::{Finding, Verdict},
-    report::reason::{Fact, Reason},
+    report::{
+        condition::ConditionKind,
+        margin,
+        reason::{Fact, Reason},
+    },
 };
 
 use super::migration;
@@ -82,9 +86,12 @@ pub fn check_hibernated_data(evidence: &Evidence<'_>) -> Finding {
 
     let lost = observed.members.iter().filter(|member| member.data.is_absent());
     let lost: Reason = lost.map(|member| Fact::HibernatedDataMissing { ordinal: member.ordinal }).collect();
-    let is_unconfirmed = |member: &ObservedMember| member.data == Presence::Unknown(Doubt::Unconfirmed);
-    if lost.is_empty() && observed.members.iter().any(is_unconfirmed) {
-        // The data was not found, so the condition must not pass. It fails once the loss is confirmed.
+
+    // On Kubernetes, no pod reports on the volumes, so other doubts only keep an earlier failure.
+    let was_lost = margin::failing_condition(&status.conditions, ConditionKind::HibernatedDataPresent).is_some();
+    let is_unseen = |doubt: &Doubt| was_lost || *doubt == Doubt::Unconfirmed;
+    if lost.is_empty() && observed.members.iter().any(|member| member.data.doubt().is_some_and(is_unseen)) {
+        // The data was not seen, so the condition must not pass. It fails once the loss is confirmed.
         return Verdict::Unconfirmed.into();
     }
     Finding::from_problems(lost)
