@@ -160,9 +160,11 @@ async fn check_target(reader: &dyn ClusterReader, attachment: &Attachment, targe
         (Ok(serving), _) => Reply::OtherCluster(serving.cluster_id),
         (Err(_), Some(status)) if status.cluster_id != attachment.cluster_id => Reply::OtherCluster(status.cluster_id),
         (Err(Error::Rejected { .. }), _) => Reply::Rejected,
-        (Err(error), Some(status)) => {
-            Reply::NotServing { member_id: status.member_id, error: error.message_without_address() }
-        }
+        (Err(error), Some(status)) => Reply::NotServing {
+            member_id: status.member_id,
+            has_leader: !status.learner && status.leader_id.is_some(),
+            error: error.message_without_address(),
+        },
         (Err(error), None) => Reply::Unreachable(error.message_without_address()),
     };
     CheckedTarget { contact: Contact { url: target.url.to_string(), reply }, target, status }

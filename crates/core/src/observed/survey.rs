@@ -43,6 +43,8 @@ pub enum Reply {
     NotServing {
         /// The member's ID.
         member_id: u64,
+        /// Whether it is a voter that reports a leader.
+        has_leader: bool,
         /// Why the read failed.
         error: String,
     },

@@ -131,7 +131,7 @@ fn bring_back(inputs: &Inputs<'_>, progress: &DeletionProgress) -> Option<Plan> 
     let Inputs { status, now, .. } = *inputs;
     let with_data = inputs.observed_members().filter(|(_, member)| !member.data.is_absent()).count();
     let is_planned = status.hibernation.is_some() || status.members.iter().any(|one| one.planned_stop.is_some());
-    let timeout = if is_planned { START_TIMEOUT } else { OUTAGE_TIMEOUT };
+    let timeout = if is_planned || progress.follows_restore { START_TIMEOUT } else { OUTAGE_TIMEOUT };
     let since = progress.down_since.unwrap_or(now);
     // With an even number, the membership is changing, and one member may have no vote.
     let needed = status.members.len().div_ceil(2).max(1);

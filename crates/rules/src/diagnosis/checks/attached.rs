@@ -3,8 +3,11 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::collections::BTreeSet;
+
 use cetcd_core::{
     Status,
+    base::quorum::quorum,
     desired::external::Attachment,
     observed::{
         ObservedMember,
@@ -17,6 +20,7 @@ use cetcd_core::{
     report::{
         advisory,
         condition::{Condition, ConditionKind, Severity},
+        margin::failing_condition,
         reason::{Fact, Reason},
     },
     security::{certificates::Validity, expiry::Expiring},
@@ -135,7 +139,7 @@ pub(crate) fn survey_conditions(inputs: &Inputs<'_>, attachment: &Attachment, su
     };
     let findings = [
         (ConditionKind::ClusterAccessible, unless_planned(check_access(attachment, survey))),
-        (ConditionKind::Quorum, unless_planned(check_quorum(survey))),
+        (ConditionKind::Quorum, unless_planned(check_quorum(status, survey, now))),
         (ConditionKind::MembersHealthy, unless_planned(check_members(status, survey))),
         (ConditionKind::MembersObserved, if_serving(check_members_reached(status))),
         (
@@ -220,7 +224,7 @@ fn check_access(attachment: &Attachment, survey: &Survey) -> Finding {
     )
 }
 
-fn check_quorum(survey: &Survey) -> Finding {
+fn check_quorum(status: &Status, survey: &Survey, now: Timestamp) -> Finding {
     if survey.serving_voters().next().is_some() || survey.has_rejecting_voter() {
         return finding_from_problems([]);
     }
@@ -230,7 +234,24 @@ fn check_quorum(survey: &Survey) -> Finding {
     });
     // Under a CORRUPT alarm, reads fail even with a quorum.
     let is_corrupt = survey.alarms.as_ref().is_some_and(|alarms| alarms.corrupt);
-    failed.filter(|_| !is_corrupt).map_or(unconfirmed(), |fact| finding_from_problems([fact]))
+    let Some(failed) = failed.filter(|_| !is_corrupt) else { return unconfirmed() };
+
+    finding_from_problems(slowness(status, survey, now).into_iter().chain([failed]))
+}
+
+/// Health checks time out sooner than most clients do, so a cluster whose majority has a leader may still accept writes.
+fn slowness(status: &Status, survey: &Survey, now: Timestamp) -> Option<Fact> {
+    let is_led = |contact: &&Contact| matches!(contact.reply, Reply::NotServing { has_leader: true, .. });
+    let led: BTreeSet<u64> = survey.contacts.iter().filter(is_led).filter_map(Contact::member_id).collect();
+    let responding: BTreeSet<u64> = survey.contacts.iter().filter_map(Contact::member_id).collect();
+    let voters = status.external_members().iter().filter(|member| !member.learner).count();
+    let since = failing_condition(&status.conditions, ConditionKind::Quorum).map_or(now, |quorum| quorum.since);
+
+    (voters > 0 && led.len() >= quorum(voters)).then_some(Fact::LeaderIsSlow {
+        since,
+        running: responding.len().min(voters),
+        voters,
+    })
 }
 
 fn check_members(status: &Status, survey: &Survey) -> Finding {

@@ -56,7 +56,9 @@ fn world(members: &[Member], alarms: Alarms) -> World {
     let reply = |(id, member): (u64, &Member)| {
         let mut reply = match member {
             Member::Serving | Member::Fragmented => serving(id),
-            Member::WithoutQuorum => Reply::NotServing { member_id: id, error: "no leader".to_owned() },
+            Member::WithoutQuorum => {
+                Reply::NotServing { member_id: id, has_leader: false, error: "no leader".to_owned() }
+            }
             Member::Down => refused(),
             Member::InOtherCluster => Reply::OtherCluster(8),
             Member::RejectsLogin => Reply::Rejected,

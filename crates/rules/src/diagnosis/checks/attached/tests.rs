@@ -164,7 +164,7 @@ fn rejected_login_ends_an_outage_and_is_no_outage_itself() {
         alarms: None,
         ..survey(3, (1..=3).map(|id| (url(id), reply(id))))
     };
-    let lost = all(&|member_id| Reply::NotServing { member_id, error: "no leader".to_owned() });
+    let lost = all(&|member_id| Reply::NotServing { member_id, has_leader: false, error: "no leader".to_owned() });
     let status = status_after(&[url(1)], &[healthy(), lost, all(&|_| Reply::Rejected)]);
 
     assert!(failing(&status).contains(&(ConditionKind::ClusterAccessible, Severity::Critical)));
@@ -176,13 +176,25 @@ fn rejected_login_ends_an_outage_and_is_no_outage_itself() {
 
 #[test]
 fn failed_reads_mean_quorum_loss_unless_corrupt_is_raised() {
-    let alone = Reply::NotServing { member_id: 1, error: "no leader".to_owned() };
+    let alone = Reply::NotServing { member_id: 1, has_leader: false, error: "no leader".to_owned() };
     let mut lost = survey(1, [(url(1), alone)]);
     assert!(!find(&status_after(&[url(1)], &[lost.clone()]), ConditionKind::Quorum).unwrap().holds);
     lost.alarms = Some(Alarms { corrupt: true, ..Alarms::default() });
     let status = status_after(&[url(1)], &[lost]);
     assert_eq!(find(&status, ConditionKind::Quorum), None);
     assert!(!find(&status, ConditionKind::DataConsistent).unwrap().holds);
+}
+
+#[test]
+fn reads_that_time_out_beside_a_leader_are_slowness() {
+    let reason_if_led = |led: u64| {
+        let reply = |member_id| Reply::NotServing { member_id, has_leader: member_id <= led, error: "slow".to_owned() };
+        let status = status_after(&[url(1)], &[healthy(), survey(3, (1..=3).map(|id| (url(id), reply(id))))]);
+        find(&status, ConditionKind::Quorum).unwrap().reason.facts()[0].clone()
+    };
+
+    assert!(matches!(reason_if_led(2), Fact::LeaderIsSlow { running: 3, voters: 3, .. }));
+    assert!(matches!(reason_if_led(1), Fact::ReadFails { .. }));
 }
 
 #[test]
