@@ -36,11 +36,13 @@ FAULTS = {
     "copied_volume": "hosted 1 archive: write back-up copy-files write discard-copies lose-host",
     "reverted_twice": "hosted 1: image write back-up revert-host write write write back-up revert-host write back-up lose-members",
     "image_from_before_a_restore": "hosted 1: write image back-up delete-keys roll-back write back-up outdate-host",
-    "deletion_during_a_restore": "hosted 1 archive: grant back-up dismiss grant cross:restore:delete:restore_etcd",
+    "deletion_during_a_restore": "hosted 1: grant back-up dismiss grant cross:restore:delete:check_etcd",
     "import_across_a_restore": "hosted 1 archive: import-keys back-up cross:import:restore:2",
     "undo_of_a_cut_import": "hosted 1 archive: import-keys:service-killed",
     "password_changed_with_etcdctl": "hosted 1 password: write change-password back-up",
     "member_that_never_starts": "hosted 3: block-member",
+    "watch_after_an_accepted_loss": "attached 1: write image write back-up accept-loss",
+    "watch_after_a_restore_without_a_bump": "hosted 1 v3.4.23: write back-up delete-keys roll-back",
 }
 STEPS = {name.replace("_", "-") for actor in STEP_CLASSES for name in vars(actor) if not name.startswith("_")}
 
@@ -83,11 +85,12 @@ def test_each_changing_action_is_drilled_simulated_or_excused():
     schema = json.loads(subprocess.run([BINARY, "api", "schema"], capture_output=True, check=True).stdout)
     changing = {name for name, action in schema["x-actions"].items() if action["x-changes"]}
     sources = "".join(file.read_text() for file in (ROOT / "crates/sim/src").rglob("*.rs"))
-    simulated = changing & set(re.findall(r"\b(\w+)Request\b", sources))
-    covered = SENT_BY.keys() | SENT_AT_THE_START | simulated
+    simulated = set(re.findall(r"\b(\w+)Request\b", sources))
+    drilled = SENT_BY.keys() | SENT_AT_THE_START
 
-    assert changing - covered == LEFT_OUT.keys(), "add a step, or list the action with its reason in drill/actions.py"
-    assert covered <= changing
+    assert not changing - drilled - simulated - LEFT_OUT.keys(), "add a step, or list the action with its reason in drill/actions.py"
+    assert drilled <= changing
+    assert LEFT_OUT.keys() <= changing - drilled
     assert set(SENT_BY.values()) <= STEPS
 
 

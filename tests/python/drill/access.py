@@ -87,7 +87,7 @@ class AccessChanges:
             owner.move_clients(replace(owner.address, passwords=owner.root_passwords))
             with lasting_cause(owner, "Quorum", "MembersHealthy", "Reconciled", "ClusterAccessible"):
                 time.sleep(2 * GRACE_SECONDS)
-            owner.settle()
+            owner.follower.settle()
         self._changes.write()
 
     def _etcdctl(self, address, *words, stdin):

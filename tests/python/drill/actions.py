@@ -40,6 +40,7 @@ LEFT_OUT = {
     "DeleteEtcdPrometheus": "It changes only a Prometheus.",
     "DeleteEtcdSilence": "It changes only the Alertmanager.",
     "DeleteEtcdSnapshotPolicy": "It changes only a schedule, and deletes no snapshot.",
+    "DisarmEtcdAlarm": "It applies only to an attached cluster with an alarm, and no source of a drill fills its quota.",
     "ModifyEtcdKeyAccess": "It changes only which of cetcd's users may reach the keys.",
     "ModifyEtcdSnapshotPolicy": "A lower count deletes only scheduled snapshots, and a drill ends before a policy has taken two.",
     "ModifyEtcdSnapshotRetention": "A lower count deletes only scheduled snapshots, and a drill ends before a policy has taken two.",

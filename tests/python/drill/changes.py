@@ -130,7 +130,7 @@ class Changes:
         command = ("import", str(file), f"--new={name}", f"--size={owner.size}", f"--version={self.site.source.version}")
         owner.commands.preview(*command, "--dry-run")
         done = self.site.run(*command, TIMEOUT)
-        owner.replace_instance(owner.id_of(name), done.text)
+        owner.follower.replace_instance(owner.id_of(name), done.text)
 
     def resize(self, wait=True):
         self.owner.size = 1 if self.owner.size == 3 else 3

@@ -1,4 +1,4 @@
-"""The checks after each step, apart from those of the keys, which `Owner.settle` makes."""
+"""The checks after each step, apart from those of the keys, which `Follower.settle` makes."""
 
 import contextlib
 import re
@@ -37,7 +37,7 @@ def check_access(owner):
 
 
 def _delete_revived_users(owner):
-    """`Owner.adopt` has objected to them, unless a restore has named them."""
+    """`Follower.adopt` has objected to them, unless a restore has named them."""
     access = owner.model.access
     for user in access.users & access.deleted_users:
         owner.site.run("auth", "user", "delete", owner.id, user)
@@ -80,9 +80,9 @@ def check_watch(owner):
 def planned(owner, renews_members):
     """The block is a planned operation on a healthy cluster, so it needs no repair and no advice that replaces data."""
     site, instance = owner.site, owner.id
-    members, events, followed = _members(owner), _events(owner), len(owner.followed)
+    members, events, followed = _members(owner), _events(owner), len(owner.follower.followed)
     yield
-    for command in filter(replaces_data, owner.followed[followed:]):
+    for command in filter(replaces_data, owner.follower.followed[followed:]):
         site.object(f"after a planned operation, the status advised `cetcd {' '.join(command)}`")
     if owner.id != instance:
         return

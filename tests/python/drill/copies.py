@@ -29,7 +29,7 @@ def run_copy(owner, image, has_own_url):
 
         if not clone.start():
             site.note(clone.server.log_tail(3))
-            run(*owner.remedies(clone.server.log_tail(3))[0])
+            run(*owner.follower.remedies(clone.server.log_tail(3))[0])
             assert clone.start(), "dead end: the copy does not start after its own advice"
         run("kv", "put", owner.id, "key/stray", "written on the copy")
         time.sleep(RUN_SECONDS)

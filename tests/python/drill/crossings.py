@@ -155,13 +155,13 @@ class Crossings:
         """Takes the steps that the owner needs after the operations that have succeeded."""
         owner = self._owner
         if "delete" in succeeded:
-            owner.restore_deleted()
+            owner.follower.restore_deleted()
         else:
             if "hibernate" in succeeded and self._site.ask("DescribeEtcdHealth", InstanceId=owner.id)["Hibernation"]:
                 self._changes.wake()
             if "finish" in succeeded:
                 owner.use_hosted(owner.id)
-        owner.settle()
+        owner.follower.settle()
         if "rotate" in succeeded and "delete" not in succeeded:
             self._access.rotate(started=True)
 

@@ -65,10 +65,10 @@ class Disasters:
             if self.changes.is_hibernated:
                 self.changes.wake(wait=False)
             command = ("snapshot", "restore", "--all")
-            self.owner.dry_run(*command)
+            self.owner.follower.dry_run(*command)
             last_write = self.owner.clients.writer.attempted - 1
             if not self.site.run(*command, "--yes", TIMEOUT, check=False).returncode:
-                self.owner.check_result(command, last_write)
+                self.owner.follower.check_result(command, last_write)
 
     def _replace_host(self):
         shutil.rmtree(self._server.home / "old-host", ignore_errors=True)
@@ -144,7 +144,7 @@ class Disasters:
         if attempt.returncode:
             assert "store claim --all" in attempt.text, "dead end: the refusal does not name the claim"
         else:
-            self.owner.check_result(command, last_write)
+            self.owner.follower.check_result(command, last_write)
         self.site.run("store", "claim", "--all")
 
     def copy_files(self):
@@ -166,7 +166,7 @@ class Disasters:
         self.model.members_have(None)
         if self.changes.rehearsed:
             # The writer has continued since.
-            self.owner.promises["the rehearsal"] = range(self.changes.rehearsed, sys.maxsize)
+            self.owner.follower.promises["the rehearsal"] = range(self.changes.rehearsed, sys.maxsize)
 
     @contextlib.contextmanager
     def _credentials(self, storage):
@@ -176,7 +176,7 @@ class Disasters:
             self._server.settings = {**settings, **self.site.bucket.read_only_settings()}
         yield
         if storage == "read-only":
-            self.owner.settle()
+            self.owner.follower.settle()
             self._server.stop()
             self._server.settings = settings
             self.site.power_on()
@@ -186,7 +186,7 @@ class Disasters:
         self.model.mark()
         history = list(self.model.history)
         self.lose_host()
-        self.owner.settle()
+        self.owner.follower.settle()
         self.changes.write()
         self.changes.back_up()
         self._server.stop()
@@ -225,7 +225,7 @@ class Disasters:
                 until("the loss is reported", self.owner.reports_loss, 40, 1)
         else:
             self._await_report()
-        self.owner.accepts_loss = True
+        self.owner.follower.accepts_loss = True
 
     def _image(self, which):
         """The newest image, or with `any` a random one of this instance."""
@@ -247,7 +247,7 @@ class Disasters:
         except AssertionError:
             refusal = self._server.log_tail(3)
             self.site.note(refusal)
-            commands = [one for one in self.owner.remedies(refusal) if ("--keep-current" in one) == keeps_store]
+            commands = [one for one in self.owner.follower.remedies(refusal) if ("--keep-current" in one) == keeps_store]
             assert commands, "dead end: the service does not start, and suggests no command"
             self.site.run(*commands[0])
             self.site.power_on()
@@ -370,7 +370,7 @@ class Disasters:
         if self.owner.kind != "hosted":
             self._lose_data()
         self.site.remove_obstacles()
-        self.owner.restore_deleted()
+        self.owner.follower.restore_deleted()
 
     # ---- the source ----
 

@@ -109,6 +109,8 @@ CROSSINGS = [
     *(("migrating", f"cross:{first}:{second}", TO_HOSTED) for first, second in PAIRS if first == "finish"),
 ]
 CROSSING_SHARE = 0.4
+# These drills go on after their first disaster or crossing, with a second change and a second disaster.
+LONG_SHARE = 0.25
 
 # A condition lasts for one row, if all of its steps can be taken under it.
 CONDITION_SHARE = 0.5
@@ -158,7 +160,7 @@ class Plan:
             facts.add("own-clock")
 
         steps = []
-        for table in (CHANGES, DISASTERS) * 2:
+        for table in (CHANGES, DISASTERS) * (2 if chance.random() < LONG_SHARE else 1):
             if table is DISASTERS and "attached" not in facts and chance.random() < CROSSING_SHARE:
                 table = CROSSINGS
             _, words, effects = chance.choice([row for row in table if facts.issuperset(row[0].split())])

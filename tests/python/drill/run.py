@@ -85,7 +85,7 @@ def _take_steps(plan, owner):
 def _check(owner, name, quiet_polls):
     if name in UNSETTLED:
         return
-    owner.settle(quiet_polls)
+    owner.follower.settle(quiet_polls)
     check_access(owner)
     check_leases(owner)
     check_watch(owner)
