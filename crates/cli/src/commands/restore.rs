@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
 use cetcd_api::{
+    Code,
     actions::{
         DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdConfigurationRequest,
-        DescribeEtcdHealthSummaryRequest, RestoreEtcdSnapshotRequest,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdMigrationRequest, RestoreEtcdSnapshotRequest,
+        RestoreEtcdSnapshotResponse,
     },
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
@@ -24,13 +26,14 @@ use crate::{
     backups::backup_overview,
     ca_files::CaFiles,
     change,
-    client::{Client, single_filter},
+    client::{Client, is_refusal, single_filter},
     declaration::{Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, With, Without, refuse, warn},
     moment, names,
     options::OptionFlags,
     output::{Format, Ui, inform, one_line, say},
     password, recovery, steps, version,
+    waiting::{Poll, WaitLimit, poll_until},
 };
 
 /// Restore a backup (same as `snapshot restore`)
@@ -183,7 +186,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     loop {
         let before =
             if wanted.new.is_none() { change::PriorTasks::fetch(&here, id)? } else { change::PriorTasks::default() };
-        let reply = here.call(&request).inspect_err(|error| {
+        let reply = send_request(&here, &request, wanted.wait.timeout).inspect_err(|error| {
             if let Some(cetcd_client::Error::DryRun { warnings }) = error.downcast_ref() {
                 recovery::print_warnings(ui, warnings);
             }
@@ -234,6 +237,30 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             outcome => return outcome,
         }
     }
+}
+
+/// Sends the request. A restore in place is repeated while the service lets it wait for the finish of a migration.
+fn send_request(
+    client: &Client,
+    request: &RestoreEtcdSnapshotRequest,
+    timeout: u64,
+) -> Result<RestoreEtcdSnapshotResponse> {
+    let is_finishing = || {
+        let migration = DescribeEtcdMigrationRequest { instance_id: request.instance_id.clone(), ..Default::default() };
+        client.call(&migration).is_ok_and(|migration| migration.state == "finishing")
+    };
+    let must_wait = |error: &anyhow::Error| {
+        request.new_instance.is_none() && is_refusal(error, Code::ResourceUnavailable) && is_finishing()
+    };
+
+    match client.call(request) {
+        Err(error) if must_wait(&error) => inform!(client.ui(), "Waiting for the migration to finish."),
+        outcome => return outcome,
+    }
+    poll_until(client, WaitLimit::from_secs(timeout), |_| match client.call(request) {
+        Err(error) if must_wait(&error) => Ok(Poll::Pending(error.to_string())),
+        outcome => outcome.map(Poll::Done),
+    })
 }
 
 /// Prints what the finished restore reports. A failed lookup does not fail the restore.
