@@ -15,6 +15,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
+use cetcd_client::Reply;
 use cetcd_core::{
     base::shell::quote,
     report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
@@ -244,7 +245,7 @@ fn send_request(
     client: &Client,
     request: &RestoreEtcdSnapshotRequest,
     timeout: u64,
-) -> Result<RestoreEtcdSnapshotResponse> {
+) -> Result<Reply<RestoreEtcdSnapshotResponse>> {
     let is_finishing = || {
         let migration = DescribeEtcdMigrationRequest { instance_id: request.instance_id.clone(), ..Default::default() };
         client.call(&migration).is_ok_and(|migration| migration.state == "finishing")
