@@ -1,6 +1,7 @@
 """Conditions that last for several steps. Each public method is a step, with `-` in place of `_`."""
 
 import contextlib
+import shutil
 import subprocess
 
 from support.disk import leave_free
@@ -20,6 +21,7 @@ class Conditions:
     def disk(self, how):
         """The host's disk is `small` or `full`."""
         home = self._site.server.home
+        shutil.rmtree(self._site.spare())
         leave_free(home, FREE_BYTES[how])
         self._site.obstruct().callback(subprocess.run, ["mount", "-o", f"remount,size={DISK_SIZE}", home], check=True)
 

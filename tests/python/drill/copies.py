@@ -46,7 +46,7 @@ def run_in_place(owner):
     site, server = owner.site, owner.site.server
     before = site.bucket.names(owner.id) | site.bucket.names("archive") | site.bucket.names("control-plane")
     settings = server.settings
-    original = server.data_dir.rename(server.home / "production")
+    original = server.data_dir.rename(site.spare("production"))
     copy(original, server.data_dir)
     server.settings = {name: value for name, value in settings.items() if name != "CETCD_BACKUP_MACHINE"}
 

@@ -71,8 +71,8 @@ class Disasters:
                 self.owner.follower.check_result(command, last_write)
 
     def _replace_host(self):
-        shutil.rmtree(self._server.home / "old-host", ignore_errors=True)
-        shutil.move(self._server.data_dir, self._server.home / "old-host")
+        shutil.rmtree(self.site.spare("old-host"), ignore_errors=True)
+        shutil.move(self._server.data_dir, self.site.spare("old-host"))
         self._server.data_dir.mkdir(0o700)
         shutil.copy(self.site.key, self._server.data_dir)
         attempt = self.site.run("store", "recover", check=not self.site.has_other_writers)
@@ -93,7 +93,7 @@ class Disasters:
         self.site.power_off()
         self._server.settings["CETCD_BACKUP_MACHINE"] = f"machine-{next(self.owner.numbers)}"
         if how == "files":
-            original = self._server.data_dir.rename(self._server.home / self._machine)
+            original = self._server.data_dir.rename(self.site.spare(self._machine))
             copy(original, self._server.data_dir)
         self.site.has_other_writers = True
         self.site.power_on()
@@ -192,7 +192,7 @@ class Disasters:
         self._server.stop()
         self.site.power_off()
         shutil.rmtree(self._server.data_dir)
-        shutil.move(self._server.home / "old-host", self._server.data_dir)
+        shutil.move(self.site.spare("old-host"), self._server.data_dir)
         self.model.history = history
         self.model.return_to(self.model.now)
         self.site.power_on()

@@ -104,6 +104,12 @@ class Site:
         afterwards.callback(subprocess.run, ["umount", "--lazy", home], check=True)
         self.server.config.write_text(config)
 
+    def spare(self, name=""):
+        """A path for a data directory that is put aside. It is on the host's disk, so that a move keeps the files themselves."""
+        folder = self.server.home / "spare"
+        folder.mkdir(exist_ok=True)
+        return folder / name
+
     def _wrap_etcd(self):
         """Makes each start of a member slow while the file `slow_starts` exists."""
         versions = self.folder / "versions"

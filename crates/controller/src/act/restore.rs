@@ -15,6 +15,7 @@ use cetcd_core::{
     recorded::{
         backup::{Extras, Outline, RestoreTestReport, Snapshot, SnapshotState},
         past_restores::PastRestore,
+        recovery::Bump,
         status::{Halt, Preparation, Replaced, ReplacedData, RestoreState, Restored, Restoring, Status},
     },
     report::reason::{Fact, Reason},
@@ -140,6 +141,18 @@ pub(super) async fn highest_seen_revision(world: &World, subject: &Subject<'_>, 
     Ok(seen.into_iter().max().unwrap_or_default())
 }
 
+/// Like [`highest_seen_revision`], but includes the jump of a forced recovery, which may have been made unobserved.
+async fn revision_to_exceed(world: &World, subject: &Subject<'_>, from: &InstanceId) -> Result<i64> {
+    let seen = highest_seen_revision(world, subject, from).await?;
+    let source: Option<Record<Status>> = records::get(world.store.as_ref(), &records::status_key(from)).await?;
+
+    let statuses = source.iter().map(|source| &source.value).chain([&subject.status.value]);
+    let recovering = statuses.filter(|status| status.quorum.recovery().is_some_and(|one| one.bump != Bump::Unneeded));
+    let jumps =
+        recovering.map(|status| seen.max(status.history.highest).saturating_add_unsigned(DEFAULT_REVISION_BUMP));
+    Ok(jumps.max().unwrap_or(seen))
+}
+
 /// The highest Raft index of the members that respond; 0 if none does.
 pub(super) async fn highest_raft_index(world: &World, subject: &Subject<'_>) -> u64 {
     let targets = subject.targets();
@@ -202,7 +215,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restoring = Restoring {
         id: restore.id.clone(),
         snapshot: known.as_ref().map(|known| Box::new(known.value.clone())),
-        above: highest_seen_revision(world, subject, &restore.source).await?,
+        above: revision_to_exceed(world, subject, &restore.source).await?,
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new token, so that members of the old and the new cluster never accept each other as peers.
         token: format!("{id}-{}", world.entropy.lowercase_alphanumeric(12)),

@@ -29,6 +29,16 @@ fn copy_during_a_restore_revives_no_user() {
 }
 
 #[test]
+fn copy_waits_for_the_restart_of_the_only_member() {
+    assert_passes("1 upgrade RestartMembers copy");
+}
+
+#[test]
+fn restore_starts_above_the_jump_of_a_recovery() {
+    assert_passes("3 recover SwapBump restore");
+}
+
+#[test]
 fn restore_of_stopped_members_keeps_their_users() {
     assert_passes("1 hibernate ShutDownMembers restore-without-backup");
 }

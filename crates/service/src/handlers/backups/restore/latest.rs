@@ -13,13 +13,17 @@ use cetcd_core::{
     Instance, InstanceId, Status, Task,
     desired::{instance::Restore, task::TaskKind},
     recorded::backup::{Contents, Snapshot},
-    report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
+    report::{
+        condition::ConditionKind,
+        suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
+    },
 };
 use cetcd_rules::{
     backups::restorable::{OmissionCause, RestorePoint},
     diagnosis::restore_step,
 };
 use futures::future::join_all;
+use jiff::Timestamp;
 
 use super::requested::ResolvedRestore;
 use crate::{
@@ -54,10 +58,14 @@ impl Service {
         let id = wanted.source;
         if matches!(wanted.into, Destination::New(_)) && !wanted.accepts_loss {
             // After a timeout, a backup may still have the newest data.
-            Box::pin(self.wait_while(context, id.as_str(), prevents_snapshot)).await;
+            let is_awaited = |_: &Instance, status: &Status, task: &Task| {
+                prevents_snapshot(status, task) || is_returning(status, self.clock.now())
+            };
+            Box::pin(self.wait_while(context, id.as_str(), is_awaited)).await;
         }
         for _ in 0..MAX_OUTAGE_POLLS {
-            let is_live = self.restorable_from_records(id).is_live;
+            let is_live = self.restorable_from_records(id).is_live
+                || self.view.status(id).is_some_and(|status| is_returning(&status, self.clock.now()));
             let Some(instance) = self.find_instance(context, id.as_str()).filter(|_| is_live) else {
                 return self.resolve_newest_backup(context, wanted).await;
             };
@@ -277,10 +285,17 @@ impl Service {
 }
 
 /// Whether no snapshot of the newest data can be requested until `task` has ended.
-fn prevents_snapshot(_: &Instance, status: &Status, task: &Task) -> bool {
+fn prevents_snapshot(status: &Status, task: &Task) -> bool {
     let stops_or_starts =
         matches!(task.kind, TaskKind::DeleteInstance | TaskKind::HibernateInstance | TaskKind::WakeInstance);
     (stops_or_starts || status.restore.is_replacing_data()) && !task.is_failing()
+}
+
+/// Whether the cluster is down only for a planned stop, such as the restart of its only member. It has lost nothing, so
+/// no backup stands for its newest data.
+fn is_returning(status: &Status, now: Timestamp) -> bool {
+    let keeps_data = !status.has_lost_history() && !status.restore.is_replacing_data();
+    keeps_data && status.fails_due_to_planned_stop(ConditionKind::Quorum, now)
 }
 
 /// Runs `change` as a dry run, and fails if it would be refused.
