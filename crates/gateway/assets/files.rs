@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"58e5a2372043ba490bdb6acd5e8ce6d5""#,
+        etag: r#"W/"993a7e05f7c05b554af1d48b4ccaf69c""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
