@@ -30,11 +30,20 @@ async fn read_copies(world: &World, subject: &Subject<'_>) -> (Vec<(u32, StoredD
     let ordinals: Vec<u32> = subject.observed.members.iter().filter(has_files).map(|member| member.ordinal).collect();
     let outcomes = join_all(ordinals.iter().map(|ordinal| world.members.read_stored_data(id, *ordinal))).await;
 
+    // A forced recovery gives its survivor a new cluster ID, which is recorded only once that member has served.
+    let bump_token = subject.status.value.quorum.recovery().map(|recovery| recovery.bump_token(id));
+    let is_bumped = |ordinal| {
+        let mark = subject.observed.member(ordinal).and_then(|member| member.restored.as_ref());
+        mark.is_some() && mark == bump_token.as_ref()
+    };
+
     let mut copies = Vec::new();
     let mut last_error = None;
     for (ordinal, outcome) in ordinals.into_iter().zip(outcomes) {
         match outcome {
-            Ok(data) if Some(data.cluster_id) == subject.status.value.cluster_id => copies.push((ordinal, data)),
+            Ok(data) if Some(data.cluster_id) == subject.status.value.cluster_id || is_bumped(ordinal) => {
+                copies.push((ordinal, data))
+            }
             Ok(_) => {}
             Err(error) => last_error = Some(error.to_string()),
         }

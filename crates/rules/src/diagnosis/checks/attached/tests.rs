@@ -13,7 +13,10 @@ use cetcd_core::{
         survey::{Alarms, Contact, ListedMember, Reply, Survey},
     },
     recorded::external::ExternalStatus,
-    report::condition::{Condition, ConditionKind, Severity},
+    report::{
+        condition::{Condition, ConditionKind, Severity},
+        reason::Fact,
+    },
     security::certificates::Validity,
     testing::attachment,
 };
