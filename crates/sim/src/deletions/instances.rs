@@ -63,6 +63,13 @@ impl State {
             return;
         };
 
+        // No client has reached the cluster of an unfinished restore, so it has acknowledged nothing.
+        let restore = self.audit.status.get(id).and_then(|status| status.restore.in_progress());
+        let replaced = restore.filter(|begun| !begun.is_reversible()).and_then(|begun| begun.replaced.cluster_id);
+        if replaced.is_some_and(|replaced| replaced != cluster.id) {
+            return;
+        }
+
         let (saved, quarantined) = self.kept_writes(id);
         let is_lost = data.index.min(cluster.acknowledged) > saved.max(quarantined).unwrap_or(0);
         self.host.blame_controller_if(id, is_lost, &format!("the deletion of {id} loses an acknowledged write"));
