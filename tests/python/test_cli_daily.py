@@ -123,6 +123,8 @@ def test_every_snapshot_command_works_after_backup(server):
 
 
 def test_latest_names_the_newest_snapshot_only_for_reading(server):
+    # The first scheduled snapshot comes at a random time, and would be the newest.
+    cetcd(server, "backup-policy", "delete", "orders", "default-backup-policy")
     cetcd(server, "backup", "orders", "older")
     kv(server, "put", "/newest", "v")
     cetcd(server, "backup", "orders", "newest")

@@ -42,7 +42,7 @@ async fn read_copies(world: &World, subject: &Subject<'_>) -> (Vec<(u32, StoredD
     for (ordinal, outcome) in ordinals.into_iter().zip(outcomes) {
         match outcome {
             Ok(data) if Some(data.cluster_id) == subject.status.value.cluster_id || is_bumped(ordinal) => {
-                copies.push((ordinal, data))
+                copies.push((ordinal, data));
             }
             Ok(_) => {}
             Err(error) => last_error = Some(error.to_string()),

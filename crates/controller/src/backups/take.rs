@@ -60,8 +60,8 @@ pub(crate) async fn take_now(
     // the store's records.
     let is_followed = cluster.status.history.is_hosted() && snapshot.is_independent();
     snapshot.fingerprint = read_fingerprint(world, serving.as_ref().filter(|_| is_followed)).await;
-    let taken = match source {
-        Some(source) => match snapshot_login(world, &snapshot, &source.target).await? {
+    let taken = if let Some(source) = source {
+        match snapshot_login(world, &snapshot, &source.target).await? {
             Ok(login) => {
                 let branch = super::ancestry::branch_for_new_snapshot(
                     world.store.as_ref(),
@@ -72,11 +72,10 @@ pub(crate) async fn take_now(
                 world.backups.take_snapshot(&snapshot, &Source { login, branch, ..source }).await
             }
             Err(refused) => Err(refused),
-        },
-        None => {
-            let reason = cluster.observed.refused.clone().unwrap_or_else(|| "no member is serving".to_owned());
-            Err(BackupError { reason, cause: Cause::Passing })
         }
+    } else {
+        let reason = cluster.observed.refused.clone().unwrap_or_else(|| "no member is serving".to_owned());
+        Err(BackupError { reason, cause: Cause::Passing })
     };
     let took = world.clock.now().duration_since(since).as_secs_f64();
     world.backup_metrics.record_snapshot_attempt(taken.as_ref().ok().map(|taken| taken.contents.bytes), took);

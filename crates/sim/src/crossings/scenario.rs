@@ -9,6 +9,7 @@ use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
     desired::instance::Security,
+    recorded::backup::Snapshot,
     recorded::migration::Stage,
     security::users::{ROOT, StoredUser},
 };
@@ -107,7 +108,7 @@ impl Scenario {
         scenario.add_user("dismissed");
         scenario.expect_accepted(async |client, id| client.create_snapshot(&id, SNAPSHOT).await)?;
         scenario.until("the snapshot is taken", |state, id| {
-            state.audit.snapshots.get(&(id.clone(), SNAPSHOT.to_owned())).is_some_and(|snapshot| snapshot.is_good())
+            state.audit.snapshots.get(&(id.clone(), SNAPSHOT.to_owned())).is_some_and(Snapshot::is_good)
         })?;
 
         scenario.sim.state().host.clusters.values_mut().for_each(|cluster| cluster.users.clear());

@@ -26,7 +26,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The ID that selects all writes of an import. `None` if it is known to have written nothing.
 pub(super) fn change_id(import: &KeyImport) -> Option<ChangeId> {
     let (first, last) = import.bounds();
-    let first = Some(first).filter(|_| !import.ranges.is_empty());
+    let first = (!import.ranges.is_empty()).then_some(first);
     match import.unconfirmed.iter().map(|transaction| transaction.after + 1).min() {
         Some(earliest) => Some(ChangeId::for_open_import(import.number, first.unwrap_or(earliest).min(earliest))),
         None => Some(ChangeId::for_import(import.number, first?, last)),
