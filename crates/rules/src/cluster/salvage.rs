@@ -3,7 +3,7 @@
 use cetcd_core::{
     Status,
     base::clock::has_elapsed,
-    observed::{Observed, Process},
+    observed::{Observed, ObservedMember, Process},
     recorded::{salvage::IntactDatabase, status::MemberRecord},
     report::reason::{Fact, Reason},
 };
@@ -35,7 +35,7 @@ pub(crate) fn is_repaired(record: &MemberRecord, observed: &Observed, now: Times
 pub fn databases_to_record(status: &Status, observed: &Observed, now: Timestamp) -> Vec<IntactDatabase> {
     let is_replaced = status.restore.in_progress().is_some_and(|begun| !begun.is_reversible());
     let is_recovering = status.quorum.recovery().is_some() && status.recovery_failure().is_none();
-    if is_replaced || is_recovering || observed.members.iter().any(|one| one.serves_reads()) {
+    if is_replaced || is_recovering || observed.members.iter().any(ObservedMember::serves_reads) {
         return Vec::new();
     }
     let finding = status.members.iter().filter_map(|record| {
