@@ -1,7 +1,6 @@
 //! `cetcd kv`: reads, writes and watches keys, without etcdctl.
 
 mod attached;
-pub mod basis;
 pub mod connection;
 mod direct;
 mod directory;

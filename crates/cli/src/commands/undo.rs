@@ -23,12 +23,10 @@ use self::{
     arguments::command_line,
     preview::{Preview, format_change, is_routine_skip, print_commands},
 };
-use super::{
-    history::{call_until_ready, suggest_prefix},
-    kv::basis::{self, Replaced},
-};
+use super::history::{call_until_ready, suggest_prefix};
 use crate::{
     Global,
+    basis::{self, Replaced},
     client::{Client, is_refusal},
     confirm::{ask_yes_no_with_account, is_interactive},
     output::{Format, Ui, inform, say},

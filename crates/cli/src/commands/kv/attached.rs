@@ -14,16 +14,17 @@ use cetcd_client::Reply;
 
 use super::{
     Keys,
-    basis::{self, Basis},
     folder::Entry,
-    route::{MAX_API_VALUE_BYTES, retry_if_rate_limited},
+    route::MAX_API_VALUE_BYTES,
     source::{Page, Pair},
 };
 use crate::{
+    basis::{self, Basis},
     client::{Client, is_refusal},
     external::is_external,
     key_text::escape_key,
     names,
+    rate_limit::retry_if_rate_limited,
 };
 
 const USE_ETCDCTL_ADVICE: &str = "Run etcdctl with your own credentials";

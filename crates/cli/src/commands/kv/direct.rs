@@ -15,11 +15,11 @@ use tokio::runtime::Runtime;
 
 use super::{
     MAX_RESPONSE_BYTES,
-    basis::Replaced,
     connection::{self, simplify_error},
 };
 use crate::{
     address::{Addresses, Choice},
+    basis::Replaced,
     client::{Client, Error, is_refusal},
     commands::ctl,
     output::{Ui, inform},

@@ -27,7 +27,6 @@ use self::{
     send::{Outcome, Sender},
 };
 use super::{
-    basis::{Basis, only_if_replaced},
     direct::{DirectSession, Purpose},
     directory,
     file::{self, Contents},
@@ -39,6 +38,7 @@ use super::{
 };
 use crate::{
     address::{Choice, command_prefix},
+    basis::{Basis, only_if_replaced},
     client::{Client, unless_refused},
     confirm,
     declaration::{InstanceName, Rare},

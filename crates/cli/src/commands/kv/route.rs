@@ -1,29 +1,24 @@
 //! Chooses how a write reaches a hosted instance. The choice is final: a write that failed may still have been made, so
 //! it is never repeated on the other route.
 
-use std::time::Duration;
-
 use anyhow::{Result, anyhow};
 use cetcd_api::{Action, Code, RequestOf};
 use cetcd_client::Reply;
 use cetcd_core::report::suggestion::Suggestion;
 
-use super::{
-    basis,
-    direct::{DirectReason, DirectSession, Purpose},
-};
+use super::direct::{DirectReason, DirectSession, Purpose};
 use crate::{
     address::Choice,
+    basis,
     client::{Client, Error},
     output::inform,
+    rate_limit::retry_if_rate_limited,
 };
 
 /// The largest value that SetEtcdKey accepts, in bytes.
 pub const MAX_API_VALUE_BYTES: usize = 64 << 10;
 /// The largest key that SetEtcdKey accepts, in bytes.
 const MAX_API_KEY_BYTES: usize = 3072;
-/// How many times a request is retried after the rate limit has refused it.
-const RATE_LIMIT_RETRIES: usize = 10;
 
 /// How a write reaches the cluster.
 pub enum Route {
@@ -68,20 +63,6 @@ impl Route {
         inform!(ui, "This change goes directly to etcd, so history will not name you for it. {reason}");
         Ok(Some(session))
     }
-}
-
-/// Repeats a request that the rate limit refused. Such a request has done nothing.
-pub fn retry_if_rate_limited<T>(call: impl Fn() -> Result<T>) -> Result<T> {
-    for _ in 0..RATE_LIMIT_RETRIES {
-        let result = call();
-        match result.as_ref().err().and_then(anyhow::Error::downcast_ref::<Error>) {
-            Some(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()) => {
-                std::thread::park_timeout(Duration::from_secs(1));
-            }
-            _ => return result,
-        }
-    }
-    call()
 }
 
 /// Sends a write through the API. A failure of etcd has the same exit code as on the direct route.

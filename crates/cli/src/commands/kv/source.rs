@@ -19,14 +19,14 @@ use etcd_client::{GetResponse, KeyValue, ResponseHeader};
 use super::{
     Keys,
     attached::AttachedCluster,
-    basis::{self, Basis},
     direct::{DirectReason, DirectSession, Purpose},
-    route,
 };
 use crate::{
+    basis::{self, Basis},
     client::{Client, Error},
     commands::ctl,
     names,
+    rate_limit::retry_if_rate_limited,
 };
 
 /// The maximum total size of the keys in a request to the API.
@@ -249,7 +249,7 @@ impl<'a> HostedReader<'a> {
             based_on: self.basis.parameter(false),
             ..request
         };
-        let reply = match route::retry_if_rate_limited(|| self.client.call(&request)) {
+        let reply = match retry_if_rate_limited(|| self.client.call(&request)) {
             Ok(reply) => reply,
             Err(error) => return self.switch_to_direct(direct_reason_for(error)?).map(|()| None),
         };

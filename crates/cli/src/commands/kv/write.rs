@@ -15,7 +15,6 @@ use serde::Serialize;
 use super::{
     Keys, Target,
     attached::AttachedCluster,
-    basis::Basis,
     connection::simplify_error,
     direct::{DirectReason, DirectSession},
     format_key_count, no_match_hint,
@@ -23,10 +22,12 @@ use super::{
     sample, with_limit_hint,
 };
 use crate::{
+    basis::Basis,
     client::{Client, unless_refused},
     confirm::{self, BackupSummary},
     key_text::escape_key,
     output::{Ui, inform},
+    rate_limit::retry_if_rate_limited,
 };
 
 /// The outcome of a change, for programs.
@@ -106,7 +107,7 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
     let explain = |error| with_limit_hint(error, &quote(&target.id));
     let changed = match writer {
         Writer::Api => Changed::from_put_reply(&*route::send(client, &request).map_err(explain)?),
-        Writer::Attached => Changed::from_put_reply(&*route::retry_if_rate_limited(|| client.call(&request))?),
+        Writer::Attached => Changed::from_put_reply(&*retry_if_rate_limited(|| client.call(&request))?),
         Writer::Direct(mut session) => session.put(key, value, ttl).map_err(explain)?,
     };
 
@@ -183,7 +184,7 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
             Changed { deleted: reply.deleted_count, revision: reply.revision, ..Changed::default() }
         }
         Writer::Attached => {
-            let reply = exists.then(|| route::retry_if_rate_limited(|| client.call(&request))).transpose()?;
+            let reply = exists.then(|| retry_if_rate_limited(|| client.call(&request))).transpose()?;
             Changed {
                 deleted: Some(exists.into()),
                 revision: reply.and_then(|reply| reply.revision),

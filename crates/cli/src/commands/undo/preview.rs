@@ -8,8 +8,9 @@ use cetcd_api::{
 
 use super::Undo;
 use crate::{
+    basis::Basis,
     client::Client,
-    commands::{history::call_until_ready, kv::basis::Basis},
+    commands::history::call_until_ready,
     confirm::print_wrapped,
     output::{Format, Ui, inform, one_line, say},
 };

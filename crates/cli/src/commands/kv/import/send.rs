@@ -26,13 +26,19 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 
 use super::super::{
     MAX_RESPONSE_BYTES,
-    basis::{Basis, Replaced, only_if_replaced},
     connection::simplify_error,
     direct::DirectSession,
     route,
     spool::{Phase, Spool},
 };
-use crate::{client::Client, output::inform, progress::Progress, signals::stop_signal};
+use crate::{
+    basis::{Basis, Replaced, only_if_replaced},
+    client::Client,
+    output::inform,
+    progress::Progress,
+    rate_limit::retry_if_rate_limited,
+    signals::stop_signal,
+};
 
 /// The parts that are being sent at once.
 const WORKERS: usize = 4;
@@ -337,7 +343,7 @@ impl<'a> Sender<'a> {
     fn send_after_task<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
         let began = Instant::now();
         loop {
-            let result = route::retry_if_rate_limited(|| self.client.call(request));
+            let result = retry_if_rate_limited(|| self.client.call(request));
             let may_wait = began.elapsed() < TASK_TIMEOUT && !self.is_stopping.load(Ordering::Relaxed);
             if !may_wait || !result.as_ref().is_err_and(route::is_refused_for_task) {
                 return result.map_err(route::explain_failure);

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cetcd_api::{Code, actions::DescribeEtcdKeysRequest, structures::EtcdKeyBasis};
 
-use super::route::retry_if_rate_limited;
-use crate::client::{Client, Error, is_refusal};
+use crate::{
+    client::{Client, Error, is_refusal},
+    rate_limit::retry_if_rate_limited,
+};
 
 /// How long a finished change waits for a service or a member that is restarting, to have its result confirmed.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(30);
