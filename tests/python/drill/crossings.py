@@ -139,6 +139,7 @@ class Crossings:
         """Tells the model which data both operations may have left."""
         model = self._model
         restore = operations.get("restore", Operation("restore", (), result="refused"))
+        model.has_unseen_jump = restore.result != "refused"
         if restore.result == "done":
             model.return_to(backup[1])
         elif restore.result == "failed":

@@ -60,6 +60,8 @@ class Model:
         self.is_whole = True
         # The data of a restore that was accepted and then superseded. It may have taken effect.
         self.alternative = None
+        # Whether a restore may have raised the revision without any client seeing it.
+        self.has_unseen_jump = False
         # For each prefix that an interrupted command was changing: a test of its keys, which also gets the keys before.
         self.undecided = {}
         self._lock = threading.Lock()
@@ -124,6 +126,7 @@ class Model:
         self.change_access(users=view.users)
         self._append(Moment(view.keys, view.revision, frozenset(view.writes), self.access))
         self.is_whole, self.alternative, self.undecided = True, None, {}
+        self.has_unseen_jump = False
 
     def newest_intact(self):
         return next(moment for moment in reversed(self.history) if moment.copies)
@@ -157,7 +160,9 @@ class Model:
             return {number for number in owed if number <= view.last_write} - view.writes.keys()
 
     def restored_revisions(self, view, last_write):
-        """The revisions that a restore with this result can have had. Writes after `last_write` came after it."""
+        """The revisions that a restore with this result can have had, if they are known. Writes after `last_write` came after it."""
+        if self.has_unseen_jump:
+            return set()
         written = max((revision for number, revision in view.writes.items() if number <= last_write), default=0)
         return {max(moment.revision, written) for moment in self.seen if moment.keys == view.keys}
 
