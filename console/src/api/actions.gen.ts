@@ -335,6 +335,7 @@ export interface CreateEtcdSnapshotPolicyRequest {
   InstanceId: string
   SnapshotPolicyName: string
   BackupSettings?: EtcdBackupSettings | null
+  TimeOfDay?: string | null
   DryRun?: boolean | null
 }
 
@@ -1079,6 +1080,7 @@ export interface DescribeEtcdRecoveryResponse {
   Newest?: EtcdRecoveryPoint | null
   Latest?: EtcdRecoveryPoint | null
   NeedsAcceptLoss: boolean
+  NeedsRootPassword: boolean
   Restore?: EtcdRestoreStep | null
   Omissions: EtcdRecoveryOmission[]
   Alternatives: EtcdRecoveryPoint[]
@@ -1827,6 +1829,7 @@ export interface ModifyEtcdSnapshotPolicyRequest {
   InstanceId: string
   SnapshotPolicyName: string
   BackupSettings: EtcdBackupSettings
+  TimeOfDay?: string | null
   DryRun?: boolean | null
 }
 

@@ -177,6 +177,7 @@ export interface EtcdBackupPolicy {
   KeepWeekly: number
   ProveEvery: number
   ThinsWhenFull?: boolean | null
+  TimeOfDay?: string | null
   LastSlot?: string | null
   NextSlot: string
 }
@@ -266,6 +267,7 @@ export interface EtcdDeletedInstance {
   KeptUntil?: string | null
   QuarantinedIn?: string | null
   QuarantineMsg: string
+  QuarantineSteps?: string[] | null
   DeletedAt?: string | null
 }
 

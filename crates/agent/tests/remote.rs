@@ -275,6 +275,7 @@ async fn a_snapshot_comes_to_the_agent_whole_and_is_used_up() {
     let bytes: Vec<u8> = (0..3_000_000_usize).map(|place| u8::try_from(place % 251).unwrap()).collect();
     std::fs::write(&file, bytes).unwrap();
     let new = NewData {
+        may_use_reserve: false,
         ordinal: 0,
         peer_url: String::new(),
         initial_cluster: String::new(),

@@ -7,6 +7,7 @@ mod chores;
 mod limit;
 mod memory;
 mod pace;
+mod pressure;
 mod rebuilds;
 mod resume;
 
@@ -25,6 +26,7 @@ pub use self::{
     chores::{Chore, plan_chores, plan_deletion, without_newest_segments},
     limit::{SizeLimitCut, plan_size_limit_cut},
     memory::{ExecutorState, UpkeepOutcome},
+    pressure::replacing_snapshot,
     rebuilds::{Rebuilds, restores_from_archive_of},
     resume::{CompactionRemainder, MAX_BACKLOG_REVISIONS, ResumeAction, decide_watch_resume},
 };
@@ -181,7 +183,10 @@ fn step_before_postponing(inputs: &Inputs<'_>) -> Step {
         return step_when_not_archiving(inputs);
     };
     let (days, max_mib) = (instance.spec.meta.archive_days.unwrap_or_default(), instance.spec.meta.archive_max_mib);
-    if (record.retention_days, record.max_mib) != (days, max_mib) || record.is_discarded {
+    if (record.retention_days, record.max_mib) != (days, max_mib)
+        || record.is_discarded
+        || (record.squeezed_to.is_some() && !instance.spec.meta.has_default_archive_limit())
+    {
         return Step::Enable { days, max_mib };
     }
     if let Some(step) = choose_timeline(inputs, instance) {

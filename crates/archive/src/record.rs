@@ -38,6 +38,12 @@ pub struct ArchiveRecord {
     pub retention_days: u32,
     /// The size limit.
     pub max_mib: Option<u64>,
+    /// A lower limit in bytes, while scheduled snapshots need the space of an archive that has the default limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub squeezed_to: Option<u64>,
+    /// Whether it may have the moment before most keys vanished. This is known only once its instance is being deleted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub precedes_key_drop: bool,
     /// For each timeline that the size limit has cut, the index of its first kept base, or `u64::MAX` if none is kept.
     pub floors: BTreeMap<String, u64>,
     /// The locations that may have objects, the current one first.

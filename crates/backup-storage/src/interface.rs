@@ -15,6 +15,7 @@ use cetcd_core::{
 };
 use cetcd_rules::backups::space::Folder;
 use cetcd_runtime::{Members, Software};
+use cetcd_store::kept_data::LateSnapshot;
 use jiff::Timestamp;
 
 /// Backup storage as the controller uses it. Every method is idempotent, and may be repeated after a failure or crash.
@@ -128,6 +129,16 @@ pub trait Backups: Send + Sync + 'static {
         Err(BackupError { reason: "this backup storage takes no database files".to_owned(), cause: Cause::Refused })
     }
 
+    /// Stores a quarantined copy of the deleted `instance` as a snapshot, with the writes that only its WAL has, unless an
+    /// earlier attempt did.
+    async fn store_quarantined(
+        &self,
+        _instance: &Instance,
+        _from: &QuarantinedMember<'_>,
+    ) -> Result<TakenSnapshot, BackupError> {
+        Err(BackupError { reason: "this backup storage takes no database files".to_owned(), cause: Cause::Refused })
+    }
+
     /// Saves a verified snapshot of `member` on this host. The storage is not used. A lack of space is [`Cause::Refused`].
     async fn save_locally(&self, _member: &Target) -> Result<LocalSnapshot, BackupError> {
         Err(BackupError { reason: "this host saves no snapshots".to_owned(), cause: Cause::Refused })
@@ -206,6 +217,16 @@ pub struct StoppedMember<'a> {
     pub version: EtcdVersion,
     /// The branch that the snapshot belongs to.
     pub branch: Branch,
+}
+
+/// The quarantined data that is stored.
+pub struct QuarantinedMember<'a> {
+    /// Reads the data.
+    pub members: &'a dyn Members,
+    /// Replays its WAL.
+    pub software: &'a dyn Software,
+    /// The copy and its snapshot.
+    pub late: &'a LateSnapshot,
 }
 
 /// A failure of the storage or of a member. The text is shown to the instance's owner, and contains no secrets.

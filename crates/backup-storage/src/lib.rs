@@ -12,7 +12,9 @@ mod probing;
 mod rebuild;
 mod stored;
 
-pub use interface::{BackupError, Backups, Cause, LocalSnapshot, Source, Stager, StoppedMember, TakenSnapshot};
+pub use interface::{
+    BackupError, Backups, Cause, LocalSnapshot, QuarantinedMember, Source, Stager, StoppedMember, TakenSnapshot,
+};
 pub use probing::{CopyOutcome, StorageProbe};
 pub use rebuild::{Mismatch, Rebuild, UnusableBases};
 pub use stored::{

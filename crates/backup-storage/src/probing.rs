@@ -64,6 +64,8 @@ pub struct StorageProbe {
     pub store_copy: watch::Receiver<CopyOutcome>,
     /// Completes an archive's size, because its stored record can lack the uploads since the last listing.
     pub add_reports: Arc<AddReports>,
+    /// See [`StorageHealth::receiver_lost_at`].
+    pub receiver_lost_at: Option<jiff::Timestamp>,
 }
 
 struct ProbeTask {
@@ -154,6 +156,7 @@ impl Task for ProbeTask {
         health.store_copy = self.copy_failure(&health);
         health.shortage = self.forecast_shortage(&health).await;
         health.possible_clone = self.possible_clone();
+        health.receiver_lost_at = self.probe.receiver_lost_at;
         self.probe.record_health(&health).await;
         if !self.probed.is_cancelled() {
             self.probed.cancel();

@@ -293,6 +293,8 @@ impl StoredBackups {
                 final_for: None,
                 restore_abandoned: false,
                 expires_at: None,
+                running_expiry: None,
+                for_copy: false,
                 rebuilt: about.labels.contains_key(About::REBUILT_LABEL),
                 adopted: false,
                 moment: None,
@@ -567,6 +569,14 @@ impl Backups for StoredBackups {
         software: &dyn Software,
     ) -> Result<TakenSnapshot, BackupError> {
         self.store_moment(instance, snapshot, moment, software).await
+    }
+
+    async fn store_quarantined(
+        &self,
+        instance: &Instance,
+        from: &super::QuarantinedMember<'_>,
+    ) -> Result<TakenSnapshot, BackupError> {
+        self.store_quarantined_copy(instance, from).await
     }
 
     async fn salvage_database(

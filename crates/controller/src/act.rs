@@ -20,6 +20,7 @@ pub(crate) mod operation;
 mod place;
 mod recovery;
 mod release;
+mod remains;
 mod replaced;
 mod restore;
 mod restored_access;
@@ -33,6 +34,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use cetcd_cluster::{AlarmKind, Target};
 use cetcd_core::{
     Instance, InstanceId, Status,
+    base::running_time::Now,
     desired::{migration::Migration, task::TaskKind},
     effects::{
         action::Action,
@@ -57,7 +59,6 @@ use cetcd_store::{
     records::{self, InstanceCertificates, Record, SnapshotPolicy},
 };
 use futures::future::join_all;
-use jiff::Timestamp;
 use tokio::sync::broadcast;
 
 use self::endpoint::Disruption;
@@ -408,8 +409,8 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
         monitoring::require_not_scraped(world, subject).await?;
     }
     world.admin.forget_instance(id);
-    let expires_at = world.clock.now().saturating_add(world.policies.quarantine_retention).unwrap_or(Timestamp::MAX);
-    let remains = deletion::remains(subject, expires_at);
+    let expiry = Now::read(world.clock.as_ref()).expiry_after(world.policies.quarantine_retention);
+    let remains = remains::describe(world, subject, expiry).await?;
     if is_released {
         world.members.release(id).await?;
     } else if remains.kept.is_some() {
@@ -423,7 +424,7 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
     let outline = restore::final_instance_outline(world, &subject.instance.value).await?;
     let archive = archive::keep_or_discard(world, &subject.instance.value, &outline, deletes_backups).await?;
     let (kept, left) = forget_snapshots(world, id, deletes_backups).await?;
-    deletion::limit_final_snapshots(world, subject, expires_at).await?;
+    remains::limit_final_snapshots(world, subject, expiry).await?;
     restore::save_outline_in_snapshots(world, &subject.instance.value, outline).await?;
     let mut txn = subject
         .txn_if_unchanged()
@@ -437,17 +438,21 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
         .delete(events::key_drops_key(id))
         .delete_prefix(events::prefix(id))
         .delete_prefix(records::secrets_prefix(id));
-    if kept || archive.is_some() {
+    if kept || archive.is_some() || remains.kept.is_some() {
         let (instance, status) = (&subject.instance.value, &subject.status.value);
-        txn = crate::backups::ancestry::add_last_loss(world.store.as_ref(), instance, status, txn).await?;
+        let unsaved = remains.unsaved.clone();
+        txn = crate::backups::ancestry::add_last_losses(world.store.as_ref(), instance, status, unsaved, txn).await?;
+        if !deletes_backups {
+            txn = remains::add_root_passwords(world, subject, txn).await?;
+        }
+    } else {
+        txn = cetcd_store::remains::forget(txn, id);
     }
     if let Some(data) = &remains.kept {
         txn = txn.put(cetcd_store::kept_data::key(id), records::encode(data));
     }
     if let Some(archive) = archive {
         txn = txn.put(cetcd_store::kept_archive::key(id), records::encode(&archive));
-    } else if !kept {
-        txn = txn.delete(records::backup_key_key(id)).delete(cetcd_store::ancestry::key(id));
     }
     if let Some(restore) = subject.status.value.pending_restore(&subject.instance.value) {
         staging::remove_files(world, subject, &restore.id).await;

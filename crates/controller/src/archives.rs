@@ -4,6 +4,8 @@
 
 mod keeper;
 mod metrics;
+mod pressure;
+mod quota_guard;
 mod restore_tests;
 mod spot_checks;
 mod supervisor;
@@ -20,6 +22,7 @@ use std::{
     time::Duration,
 };
 
+use cetcd_archive::plan::{Rebuilds, restores_from_archive_of};
 use cetcd_archive::{
     Archive, Catalog, UploadRefusal, UploadTrial, VerificationResults,
     health::Health,
@@ -228,6 +231,21 @@ impl Archives {
         change(&mut record);
         record.awaits_report = self.predates_loss(id, before.shipped.flushed_at);
         Ok((record, listed?))
+    }
+
+    /// The records that show whether a moment of the archive of `id` is being rebuilt.
+    fn rebuilds(&self, id: &InstanceId) -> Rebuilds {
+        let view = &self.parts.view;
+        let with_status = |instance: Arc<Instance>| {
+            let status = view.status(&instance.id).unwrap_or_default();
+            (instance, status)
+        };
+        let restoring = view.instances_where(|instance| restores_from_archive_of(instance, id));
+        Rebuilds {
+            own: view.instance(id).map(|found| found.value).zip(view.status(id)),
+            snapshots: view.snapshots_of(id),
+            restores: restoring.into_iter().map(with_status).collect(),
+        }
     }
 
     /// See [`predates_loss`].

@@ -1,8 +1,10 @@
 //! Keeps a reconciler and a backup controller in a queue for each instance, and wakes them when the desired state changes
 //! or a process exits.
 
+mod copy_snapshots;
 pub(crate) mod kept_data;
 pub(crate) mod retention;
+mod running_time;
 mod tasks;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
@@ -16,8 +18,10 @@ use tokio::sync::{broadcast::error::RecvError, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    kept_data::KeptDataExpiry,
+    copy_snapshots::CopySnapshotExpiry,
+    kept_data::KeptDataKeeper,
     retention::TaskRetention,
+    running_time::RunningTimeCounter,
     tasks::{AnyReconciler, BackupControllerTask, HostingMode, ReconcilerTask, RequeuePolicy},
 };
 use crate::{Metrics, Reconciler, World, backups::BackupController, external::ExternalReconciler};
@@ -98,10 +102,21 @@ impl Controller {
                 keep_for: self.pace.options.task_retention,
             };
             let retention = Driver::new("task retention", move || retention.clone()).on_stop(OnStop::Finish);
-            let expiry = KeptDataExpiry { world: Arc::clone(&self.world), view: Arc::clone(&self.view) };
-            let expiry = Driver::new("kept data", move || expiry.clone()).on_stop(OnStop::Cancel);
+            let kept = KeptDataKeeper::new(Arc::clone(&self.world), Arc::clone(&self.view));
+            let kept = Driver::new("kept data", move || kept.clone()).on_stop(OnStop::Cancel);
+            let copies = CopySnapshotExpiry { world: Arc::clone(&self.world), view: Arc::clone(&self.view) };
+            let copies = Driver::new("snapshots of copies", move || copies.clone()).on_stop(OnStop::Cancel);
+            let store = Arc::clone(&self.world.store);
+            let counter = RunningTimeCounter { store, view: Arc::clone(&self.view), stepped_at: None };
+            let counter = Driver::new("running time", move || counter.clone()).on_stop(OnStop::Cancel);
             let cancel = cancel.child_token();
-            tokio::join!(retention.run(cancel.clone()), expiry.run(cancel.clone()), self.run_queues(cancel, observed));
+            tokio::join!(
+                retention.run(cancel.clone()),
+                kept.run(cancel.clone()),
+                copies.run(cancel.clone()),
+                counter.run(cancel.clone()),
+                self.run_queues(cancel, observed)
+            );
         })
     }
 

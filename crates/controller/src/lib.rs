@@ -28,7 +28,7 @@ mod testing;
 mod world;
 
 pub use certificates::{CertificateDetails, CertificateIssuer, Names, PkiIssuer, Request, cache::CertificateCache};
-pub use driver::{Controller, Options, kept_data::remove_expired_data, retention::TaskRetention};
+pub use driver::{Controller, Options, kept_data::tend_kept_data, retention::TaskRetention};
 pub use error::{Error, Result};
 pub use external::ExternalReconciler;
 pub use reconcile::{ReconcileOutcome, Reconciler};

@@ -162,6 +162,7 @@ pub(crate) async fn observe(
         intact_databases,
         released: seen.released,
         quarantine: seen.quarantine,
+        running_time: world.clock.running_time(),
         source,
         ..Observed::default()
     };

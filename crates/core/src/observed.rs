@@ -106,6 +106,8 @@ pub struct Observed {
     pub released: bool,
     /// The quarantined data of its members.
     pub quarantine: QuarantineFolder,
+    /// The service's running time.
+    pub running_time: crate::base::running_time::RunningTime,
     /// How the orchestrator's objects differ from the needed ones.
     pub drift: Option<Drift>,
     /// Members whose node is being drained, or whose pod is being evicted.
@@ -311,6 +313,8 @@ pub struct ObservedMember {
     pub bad_data: Option<String>,
     /// It is crash-looping after opening its data, and its log does not point to the host or the configuration.
     pub unexplained_crash: bool,
+    /// Its process runs although its database file was deleted.
+    pub lacks_database: bool,
     /// Evidence of what its process is doing; `None` if the runtime cannot measure that.
     pub liveness: Option<Liveness>,
     /// The measurement of its process just after a failed health check, if the runtime could take one.
@@ -501,6 +505,7 @@ impl ObservedMember {
             last_error: None,
             bad_data: None,
             unexplained_crash: false,
+            lacks_database: false,
             liveness: None,
             inspection: None,
             symptom: None,

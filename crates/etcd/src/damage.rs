@@ -12,7 +12,10 @@ use std::{
 use cetcd_core::recorded::salvage::DatabaseEnd;
 use cetcd_wal::{Reader, Record};
 
-use crate::{bolt, pages};
+use crate::{
+    bolt, log_tail, pages,
+    replay::{applied_index, database_path},
+};
 
 const READ_BYTES: usize = 1 << 20;
 
@@ -49,6 +52,9 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
         Ok(contents) if snapshots.are_ahead_of(contents.consistent_index, &member)? => {
             Ok(Some("the database is older than the last Raft snapshot".to_owned()))
         }
+        Ok(contents) if let Some(mismatch) = describe_database_ahead(data, contents.consistent_index) => {
+            Ok(Some(mismatch))
+        }
         // A new member creates its database before its WAL, but applies no entry without one.
         Ok(contents) => Ok((logs.is_empty() && contents.consistent_index > 0).then(|| "the WAL is missing".to_owned())),
         Err(error) if error.kind() == ErrorKind::InvalidData => {
@@ -58,6 +64,33 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
     }
 }
 
+/// Describes a database that has applied entries which the WAL lacks, as after an earlier WAL was put back. etcd starts
+/// on it, and then skips as many new entries: <https://github.com/etcd-io/etcd/issues/22646>. Blocks.
+pub fn find_database_ahead(data: &Path) -> io::Result<Option<String>> {
+    Ok(describe_database_ahead(data, applied_index(&File::open(database_path(data))?)?))
+}
+
+/// A log whose end cannot be read proves nothing.
+fn describe_database_ahead(data: &Path, applied: u64) -> Option<String> {
+    let end = log_tail::last_entry_position(data).ok()?.index;
+    (applied > end).then(|| format!("the database has applied entry {applied}, but the WAL ends at entry {end}"))
+}
+
+/// Whether etcd refuses the database, whose index is `applied`, because it is older than the last Raft snapshot. Reads
+/// only as many WAL files as it must. Blocks.
+pub(crate) fn is_database_behind(data: &Path, applied: u64) -> io::Result<bool> {
+    let member = data.join("member");
+    let mut snapshots = WalSnapshots::default();
+    for path in cetcd_wal::files(&member.join("wal"))?.iter().rev() {
+        check_wal(path, true, &mut snapshots, &|| Ok(()))?;
+        let is_reached = snapshots.first_entry.is_some_and(|first| first <= applied.saturating_add(1));
+        if is_reached || !snapshots.indexes.is_empty() {
+            break;
+        }
+    }
+    snapshots.are_ahead_of(applied, &member)
+}
+
 /// Returns the revision and Raft index of the database in `data`, or `None` if it is missing, damaged or has applied no
 /// entry.
 ///
@@ -65,7 +98,7 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
 pub fn intact_database(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<DatabaseEnd>> {
     let proceed = || if cancelled() { Err(io::Error::other("the check was cancelled")) } else { Ok(()) };
     let read = || {
-        let mut file = File::open(crate::replay::database_path(data))?;
+        let mut file = File::open(database_path(data))?;
         let length = file.metadata()?.len();
         if length == 0 || pages::used_bytes(&file)? > length {
             return Ok(None);
@@ -95,6 +128,8 @@ fn read_database(file: &mut File, proceed: &dyn Fn() -> io::Result<()>) -> io::R
 struct WalSnapshots {
     indexes: Vec<u64>,
     commit: u64,
+    /// The lowest index of the entries that were read.
+    first_entry: Option<u64>,
 }
 
 impl WalSnapshots {
@@ -122,6 +157,9 @@ fn check_wal(
         match log.read() {
             Ok(Some(Record::Snapshot { index, .. })) => snapshots.indexes.push(index),
             Ok(Some(Record::State(state))) => snapshots.commit = snapshots.commit.max(state.commit),
+            Ok(Some(Record::Entry(entry))) => {
+                snapshots.first_entry = Some(snapshots.first_entry.map_or(entry.index, |first| first.min(entry.index)));
+            }
             Ok(Some(record)) => has_header |= matches!(record, Record::Metadata(_)),
             Ok(None) if is_newest || !log.is_torn() => break,
             Err(cetcd_wal::Error::Io(error)) => return Err(error),
@@ -145,7 +183,7 @@ mod tests {
         let (mut bytes, mut checksum) = (Vec::new(), crc::EMPTY);
         for kind in [1, 2, 2] {
             let mut data = [kind; 110];
-            data[..2].copy_from_slice(&[0x22, 108]);
+            data[..4].copy_from_slice(&[0x18, 6 + u8::try_from(bytes.len() / 128).unwrap(), 0x22, 106]);
             checksum = crc::append(checksum, &data);
             bytes.extend(120_u64.to_le_bytes());
             bytes.extend([0x08, kind, 0x10]);
@@ -183,6 +221,13 @@ mod tests {
         assert_eq!(damage(&database(), &[&wal(), &wal()]), "");
         assert_eq!(damage(&Database::default().file(), &[]), "");
         assert_eq!(damage(&[], &[]), "");
+    }
+
+    #[test]
+    fn database_ahead_of_its_wal_is_found() {
+        let applied = vec![(b"consistent_index".to_vec(), 9_u64.to_be_bytes().to_vec())];
+        let ahead = Database { others: vec![("meta", applied)], ..Database::default() }.file();
+        assert_eq!(damage(&ahead, &[&wal()]), "the database has applied entry 9, but the WAL ends at entry 8");
     }
 
     #[test]
@@ -228,8 +273,9 @@ mod tests {
     fn database_may_trail_only_an_uncommitted_or_received_snapshot() {
         let data = directory(&database(), &[]);
         let member = data.path().join("member");
-        let trails =
-            |applied, commit| WalSnapshots { indexes: vec![0, 16], commit }.are_ahead_of(applied, &member).unwrap();
+        let trails = |applied, commit| {
+            WalSnapshots { indexes: vec![0, 16], commit, first_entry: None }.are_ahead_of(applied, &member).unwrap()
+        };
         assert_eq!([trails(15, 16), trails(16, 16), trails(15, 15)], [true, false, false]);
         fs::write(member.join("snap/0000000000000010.snap.db"), []).unwrap();
         assert!(!trails(15, 16));

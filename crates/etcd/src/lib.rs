@@ -7,6 +7,7 @@ pub mod catalogue;
 mod crc;
 pub mod damage;
 mod error;
+pub mod export;
 pub mod flags;
 pub mod keyspace;
 pub mod lines;

@@ -32,6 +32,11 @@ pub fn read(data: &Path) -> io::Result<MemberData> {
     let Metadata { member_id, cluster_id } = ids.ok_or_else(corrupt_wal_error)?;
     let database = File::open(data.join("member").join("snap").join("db"))?;
     pages::check_bucket(&database, "key")?;
+    // The position in the log says nothing about a member that cannot apply that log.
+    let applied = crate::replay::applied_index(&database)?;
+    if applied < index && crate::damage::is_database_behind(data, applied)? {
+        return Err(io::Error::new(ErrorKind::InvalidData, "its database is older than its last Raft snapshot"));
+    }
     let revision = pages::revision(&database)?;
     let entries = pages::read_bucket(&database, "members")?;
     let mut peers: Vec<Peer> = entries.iter().map(|(_, text)| parse_peer(text)).collect::<io::Result<_>>()?;

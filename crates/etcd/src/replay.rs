@@ -66,10 +66,7 @@ pub fn arguments(version: &EtcdVersion, data: &Path) -> Vec<String> {
 pub fn prepare(data: &Path, entries: &mut dyn Iterator<Item = io::Result<Entry>>) -> io::Result<()> {
     let file = open_database(data)?;
     pages::clear_bucket(&file, "members")?;
-    // etcd 3.4 does not store the index until the first key is written.
-    if pages::read_bucket(&file, "meta")?.iter().any(|(key, _)| key == CONSISTENT_INDEX) {
-        pages::overwrite_value(&file, "meta", CONSISTENT_INDEX, &[0; 8])?;
-    }
+    set_applied_index(&file, 0)?;
     let wal = data.join("member/wal");
     fs::create_dir(&wal)?;
     let mut log = Writer::new(BufWriter::with_capacity(64 << 10, File::create(wal.join(cetcd_wal::file_name(0, 0)))?))?;
@@ -83,6 +80,21 @@ pub fn prepare(data: &Path, entries: &mut dyn Iterator<Item = io::Result<Entry>>
     }
     log.write(&Record::State(HardState { term: 1, vote: 0, commit: index }))?;
     log.into_inner().flush()
+}
+
+/// The last Raft index that was applied to a database, or 0 if it records none.
+pub(crate) fn applied_index(file: &File) -> io::Result<u64> {
+    let meta = pages::read_bucket(file, "meta")?;
+    let value = meta.iter().find(|(key, _)| key == CONSISTENT_INDEX).and_then(|(_, value)| value.first_chunk());
+    Ok(value.map_or(0, |index| u64::from_be_bytes(*index)))
+}
+
+pub(crate) fn set_applied_index(file: &File, index: u64) -> io::Result<()> {
+    // etcd 3.4 does not store the index until the first key is written.
+    if pages::read_bucket(file, "meta")?.iter().any(|(key, _)| key == CONSISTENT_INDEX) {
+        pages::overwrite_value(file, "meta", CONSISTENT_INDEX, &index.to_be_bytes())?;
+    }
+    Ok(())
 }
 
 /// Lowers the versions that the database records to the minor version of `version`, as etcd does in a downgrade.

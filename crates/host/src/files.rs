@@ -28,8 +28,7 @@ pub fn free_bytes(dir: &Path) -> Option<u64> {
     available_bytes(&rustix::fs::statvfs(dir).ok()?)
 }
 
-fn check_free_space(state: &StatVfs, place: &dyn Display, bytes: u64) -> io::Result<()> {
-    let needed = bytes.saturating_add(RESERVED_BYTES);
+fn check_free_space(state: &StatVfs, place: &dyn Display, needed: u64) -> io::Result<()> {
     let Some(free) = available_bytes(state).filter(|free| *free < needed) else { return Ok(()) };
     let (free, needed) = (free / 1_000_000, needed.div_ceil(1_000_000));
     let text = format!("not enough disk space in {place}: {needed} MB are needed and {free} MB are free");
@@ -38,12 +37,17 @@ fn check_free_space(state: &StatVfs, place: &dyn Display, bytes: u64) -> io::Res
 
 /// Fails with [`io::ErrorKind::StorageFull`] unless the file system of `dir` has room for `bytes` and a reserve.
 pub fn require_free_space(dir: &Path, bytes: u64) -> io::Result<()> {
-    check_free_space(&rustix::fs::statvfs(dir)?, &dir.display(), bytes)
+    require_free_space_leaving(dir, bytes, RESERVED_BYTES)
+}
+
+/// Like [`require_free_space`], with another reserve.
+pub fn require_free_space_leaving(dir: &Path, bytes: u64, reserve: u64) -> io::Result<()> {
+    check_free_space(&rustix::fs::statvfs(dir)?, &dir.display(), bytes.saturating_add(reserve))
 }
 
 /// Like `require_free_space`, for the file system of an open file.
 pub fn require_free_space_for_file(file: &fs::File, bytes: u64) -> io::Result<()> {
-    check_free_space(&rustix::fs::fstatvfs(file)?, &"its file system", bytes)
+    check_free_space(&rustix::fs::fstatvfs(file)?, &"its file system", bytes.saturating_add(RESERVED_BYTES))
 }
 
 fn archive_reserve_bytes(state: &StatVfs) -> u64 {

@@ -7,6 +7,9 @@
 //!   now ──────┘        └ retention::surplus, Policy::due
 //! ```
 
+#[cfg(test)]
+mod clock_jump_tests;
+pub mod expiry;
 pub mod only_copy;
 pub mod plan;
 #[cfg(test)]

@@ -36,6 +36,7 @@ pub mod resource;
 mod running_images;
 mod runtime;
 mod software;
+mod volume_copy;
 mod webhooks;
 
 use std::{

@@ -41,6 +41,11 @@ impl InstanceObjects {
     }
 }
 
+/// The data directory of a member in its pod.
+pub(crate) fn member_data_path(id: &cetcd_core::InstanceId, ordinal: u32) -> PathBuf {
+    PathBuf::from(format!("/{DATA_VOLUME}/cetcd/runtime/members/{id}/{ordinal}/data"))
+}
+
 impl Runtime {
     /// Describes the member's pod without cetcd's agent.
     pub fn standalone_pod(&self, member: &MemberSpec, subnet_id: &str) -> Result<PodSite, Error> {
@@ -96,7 +101,7 @@ impl Runtime {
             ])),
             template: json!({ "metadata": { "labels": labels, "annotations": annotations }, "spec": spec }),
             // The agent runs the process runtime in `/data/cetcd`.
-            data: PathBuf::from(format!("/{DATA_VOLUME}/cetcd/runtime/members/{}/{ordinal}/data", self.id)),
+            data: member_data_path(&self.id, member.ordinal),
             tls: PathBuf::from(format!("/{TLS_VOLUME}")),
             name,
             secret,

@@ -472,4 +472,8 @@ impl ManagedObjects for Runtime {
     async fn quarantine_volume(&self, ordinal: u32, label: &str) -> Result<(), Error> {
         self.label_claim(ordinal, &[(DATA_LABEL, QUARANTINED), (QUARANTINED_AT_LABEL, label)]).await
     }
+
+    fn describe_volume(&self, ordinal: u32) -> Option<cetcd_runtime::VolumeDescription> {
+        Some(crate::volume_copy::describe(&self.on.namespace, &self.id, ordinal))
+    }
 }

@@ -10,7 +10,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     effects::member::{MemberPaths, MemberSpec},
     observed::{MemberData, stored_data::StoredData},
-    recorded::v2::V2Data,
+    recorded::{backup::ExportedData, v2::V2Data},
 };
 
 use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
@@ -64,6 +64,11 @@ pub trait Launcher: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Describes files on which the member would start, and then lose writes or never serve. Blocks.
+    fn find_reason_not_to_start(&self, _data: &Path) -> io::Result<Option<String>> {
+        Ok(None)
+    }
+
     /// Checks the data directory of a member that is not running, and describes the first damage found. Fails as soon
     /// as `cancelled` returns true. Blocks.
     fn find_damage(&self, _data: &Path, _cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
@@ -86,6 +91,11 @@ pub trait Launcher: Send + Sync + 'static {
 
     /// Reads the part of the database that begins at `offset`. Blocks.
     fn read_database(&self, _data: &Path, _offset: u64) -> io::Result<cetcd_runtime::DatabasePart> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Writes the database to the new file `into`, followed by the entries that only the WAL has. Blocks.
+    fn export_data(&self, _data: &Path, _into: &Path) -> io::Result<ExportedData> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -45,6 +45,7 @@ mod quarantine;
 mod record;
 mod release;
 mod replace;
+mod reserved_space;
 pub mod residents;
 mod routes;
 mod space;

@@ -136,6 +136,8 @@ impl Member {
     /// Writes its files, and starts its process unless it is running. The caller holds `gone`.
     pub async fn ensure(&self, spec: &MemberSpec, tools: &StartContext<'_>) -> Result<(), Error> {
         let paths = paths(self.dir());
+        // A refused start counts as a crash, so the check is repeated until the files are repaired.
+        let is_suspect = spec.start.is_forced() || self.process.quick_exits() > 0;
         if (spec.start == Start::Existing || spec.start.is_forced()) && self.process.pid().is_none() {
             let data = etcd_member_dir(&paths.data);
             match blocking(move || Ok(files::presence(&data)))
@@ -203,6 +205,12 @@ impl Member {
             self.log_start.store(length, Ordering::Relaxed);
             self.with_limits(MemberLimits::record_restart).await;
             self.file_check.cancel();
+
+            let (launcher, data) = (Arc::clone(tools.launcher), paths.data.clone());
+            if is_suspect && let Ok(Some(reason)) = blocking(move || launcher.find_reason_not_to_start(&data)).await {
+                self.process.record_refused_start(&reason);
+                return Ok(());
+            }
         }
         let resources = spec.run.resources.or(tools.default_resources);
         let cpu = resources.and_then(|resources| resources.limits.cores());
@@ -439,6 +447,9 @@ impl Member {
         } else {
             None
         };
+        let data_dir = at.clone();
+        let lacks_database =
+            pid.is_some() && blocking(move || Ok(super::space::lacks_database(&data_dir))).await.unwrap_or(false);
         let Findings { damage, intact_database } = self.file_check.findings(process, at, etcd).await;
         let (liveness, file_limit) = self.sample(cgroup_root).await.unwrap_or_default();
         let advertised = self.advertised.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -472,6 +483,7 @@ impl Member {
             liveness,
             directory: Some(paths(self.dir()).data.display().to_string()),
             file_limit,
+            lacks_database,
         }
     }
 

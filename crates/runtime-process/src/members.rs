@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
@@ -16,9 +16,10 @@ use cetcd_core::{
         release::Site,
     },
     observed::{MemberData, inspection::Inspection, stored_data::StoredData},
-    recorded::v2::V2Data,
+    recorded::{backup::ExportedData, v2::V2Data},
     report::disk::Disk,
 };
+use cetcd_host::files::{RESERVED_BYTES, require_free_space_leaving};
 use tokio::sync::broadcast;
 
 use super::{
@@ -32,6 +33,11 @@ use super::{
     members_dir, quarantine, replace, space, spawn,
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
+
+/// A running member allocates a file of this size whenever it has filled one.
+const WAL_FILE_BYTES: u64 = 64_000_000;
+/// Many members do not fill their files at the same time.
+const MAX_SPACE_FOR_RUNNING_MEMBERS: u64 = 2_000_000_000;
 
 /// Runs members as processes of this machine.
 pub struct ProcessMembers {
@@ -113,6 +119,13 @@ impl ProcessMembers {
                 return member.prepare_staging_path().await;
             }
         }
+    }
+
+    /// The free space that the running members need for their next WAL files, if `counts` accepts them.
+    fn space_for_running_members(&self, counts: impl Fn(&InstanceId, u32) -> bool) -> u64 {
+        let members = self.members();
+        let running = members.iter().filter(|((id, ordinal), member)| counts(id, *ordinal) && member.is_running());
+        (running.count() as u64 * WAL_FILE_BYTES).min(MAX_SPACE_FOR_RUNNING_MEMBERS)
     }
 
     fn log_paths(&self) -> Vec<PathBuf> {
@@ -247,6 +260,14 @@ impl Members for ProcessMembers {
         member.quarantine(self.quarantine_dir(instance), label).await
     }
 
+    async fn export_quarantined(&self, instance: &InstanceId, name: &str, into: &Path) -> Result<ExportedData, Error> {
+        let (folder, of) = (self.quarantine_dir(instance), self.instance_dir(instance));
+        let failed = Error::io(format!("copy {name} from {}", folder.display()));
+        let (name, into) = (name.to_owned(), into.to_owned());
+        let launcher = Arc::clone(&self.launcher);
+        blocking(move || launcher.export_data(&quarantine::find(&folder, &of, &name)?, &into)).await.map_err(failed)
+    }
+
     async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error> {
         let (folder, name) = (self.quarantine_dir(instance), name.to_owned());
         let failed = Error::io(format!("remove {name} from {}", folder.display()));
@@ -273,7 +294,11 @@ impl Members for ProcessMembers {
         }
         let (file, of) = (from.file.clone(), self.instance_dir(instance));
         let dirs: Vec<PathBuf> = members.iter().map(|new| of.join(new.ordinal.to_string())).collect();
-        blocking(move || replace::check_space(&file, &dirs)).await.map_err(Error::from_space_check)?;
+        let needed_by_others = self.space_for_running_members(|id, ordinal| {
+            id != instance || members.iter().all(|new| new.ordinal != ordinal)
+        });
+        let reserve = if members.iter().any(|new| new.may_use_reserve) { needed_by_others } else { RESERVED_BYTES };
+        blocking(move || replace::check_space(&file, &dirs, reserve)).await.map_err(Error::from_space_check)?;
         let made = self.launcher.restore_data_dirs(from, to_make).await;
         made.map_err(|error| Error::Data { instance: instance.clone(), reason: error.to_string() })
     }
@@ -343,6 +368,16 @@ impl Members for ProcessMembers {
 
     async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
         self.mark_released(instance).await
+    }
+
+    async fn require_room_for_members(&self, count: u32, bytes: u64) -> Result<(), Error> {
+        let reserve = self.space_for_running_members(|_, _| true);
+        let needed = u64::from(count).saturating_mul(bytes.saturating_add(replace::WAL_BYTES));
+        let root = self.options.root.clone();
+        if reserve == 0 {
+            return Ok(());
+        }
+        blocking(move || require_free_space_leaving(&root, needed, reserve)).await.map_err(Error::from_space_check)
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {

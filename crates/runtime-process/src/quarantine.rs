@@ -8,7 +8,7 @@ use std::{
 
 use cetcd_core::{InstanceId, observed::quarantine::QuarantineFolder, report::disk::Room};
 
-use super::{files, kept};
+use super::{files, kept, reserved_space};
 
 /// The folder with an instance's quarantined copies.
 pub fn folder(root: &Path, instance: &InstanceId) -> PathBuf {
@@ -25,11 +25,23 @@ pub fn move_into(data: &Path, folder: &Path, name: &str) -> io::Result<()> {
     let names = std::iter::once(name.to_owned()).chain((2..=u32::MAX).map(|n| format!("{name}-{n}")));
     for free in names.map(|name| folder.join(name)) {
         if files::is_unused_path(&free)? {
-            files::ignore_not_found(fs::rename(data, free))?;
-            return File::open(folder)?.sync_all();
+            files::ignore_not_found(fs::rename(data, &free))?;
+            File::open(folder)?.sync_all()?;
+            reserved_space::free_or_log(&free);
+            return Ok(());
         }
     }
     Err(io::ErrorKind::AlreadyExists.into())
+}
+
+/// Finds the copy `name` in `folder`, or with one of the members in the instance's directory `of`.
+pub fn find(folder: &Path, of: &Path, name: &str) -> io::Result<PathBuf> {
+    for folder in [folder.to_owned()].into_iter().chain(kept::folders(of, kept::QUARANTINED_DIR)?) {
+        if files::list_names(&folder)?.iter().any(|known| known == name) {
+            return Ok(folder.join(name));
+        }
+    }
+    Err(io::ErrorKind::NotFound.into())
 }
 
 /// The size and free space of a file system.

@@ -8,9 +8,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cetcd_host::files::{require_free_space, write_atomically};
+use cetcd_host::files::{require_free_space_leaving, write_atomically};
 
-use super::files;
+use super::{files, reserved_space};
 
 /// The name of the staged data in a member's folder.
 const STAGED_DATA: &str = "data.making";
@@ -22,7 +22,7 @@ const TEMPORARY_PREFIX: &str = ".restoring-";
 const RESTORE_TOKEN_FILE: &str = "restored-by";
 
 /// The space that a member needs besides its database: etcd preallocates two WAL segments.
-const WAL_BYTES: u64 = 2 * 64_000_000;
+pub const WAL_BYTES: u64 = 2 * 64_000_000;
 
 /// Returns an unused path for new data beside the data in `dir`.
 pub fn prepare_staging_path(dir: &Path) -> io::Result<PathBuf> {
@@ -42,13 +42,13 @@ pub fn discard_staged_data(dir: &Path) -> io::Result<()> {
     staged.try_for_each(|name| files::remove_tree(&dir.join(name)))
 }
 
-/// Checks that each file system has room for all of the members in `dirs` that are on it.
-pub fn check_space(snapshot: &Path, dirs: &[PathBuf]) -> io::Result<()> {
+/// Checks that each file system has room for all of the members in `dirs` that are on it, and for `reserve`.
+pub fn check_space(snapshot: &Path, dirs: &[PathBuf], reserve: u64) -> io::Result<()> {
     let each = fs::metadata(snapshot)?.len().saturating_add(WAL_BYTES);
     let devices: Vec<u64> = dirs.iter().map(|dir| Ok(fs::metadata(dir)?.dev())).collect::<io::Result<_>>()?;
     for (dir, device) in dirs.iter().zip(&devices) {
         let members = devices.iter().filter(|other| *other == device).count();
-        require_free_space(dir, each.saturating_mul(members as u64))?;
+        require_free_space_leaving(dir, each.saturating_mul(members as u64), reserve)?;
     }
     Ok(())
 }
@@ -76,8 +76,10 @@ pub fn swap_in_staged_data(dir: &Path, quarantined: &Path, ordinal: u32, token: 
     if !files::is_unused_path(&data)? {
         let kept = quarantined.join(token);
         files::private_dir(&kept)?;
-        fs::rename(&data, unused_path(&kept, ordinal)?)?;
+        let replaced = unused_path(&kept, ordinal)?;
+        fs::rename(&data, &replaced)?;
         File::open(&kept)?.sync_all()?;
+        reserved_space::free_or_log(&replaced);
     }
     fs::rename(&making, &data)?;
     File::open(dir)?.sync_all()

@@ -20,6 +20,12 @@ pub(super) fn observe(data: &Path) -> Option<DataSpace> {
     Some(DataSpace { free_bytes: room.free, has_leftovers: !leftover_defrag_files(data).ok()?.is_empty() })
 }
 
+/// Whether the data directory has a WAL and no database. etcd creates the database first. Blocks.
+pub(super) fn lacks_database(data: &Path) -> bool {
+    let exists = |path: PathBuf| path.try_exists().ok();
+    exists(data.join("member/wal")) == Some(true) && exists(data.join(DATABASE_FOLDER).join("db")) == Some(false)
+}
+
 /// Removes the leftovers, and syncs the database's directory. Blocks.
 pub(super) fn remove_leftovers(data: &Path) -> io::Result<()> {
     files::ignore_not_found(leftover_defrag_files(data).and_then(|paths| paths.iter().try_for_each(fs::remove_file)))?;

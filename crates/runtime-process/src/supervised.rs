@@ -220,7 +220,7 @@ impl SupervisedProcess {
             return Ok(Some(pid));
         }
         spawn::check_program(command).map_err(|reason| Error::Command { member: self.name.clone(), reason })?;
-        let quick_exits = self.lock().record.as_ref().map_or(0, Record::quick_exits);
+        let quick_exits = self.quick_exits();
         // Start the process even if this write fails. Its marker will find it again.
         self.write_record_file(&Record::Starting { quick_exits });
         // Open the log separately. This is the first step that fails on a broken file system, and the error must not
@@ -277,6 +277,24 @@ impl SupervisedProcess {
                 seconds: KILL_TIMEOUT.as_secs(),
             }),
         }
+    }
+
+    /// Records a start that was left out as a crash, with `reason` as the process's last output.
+    pub fn record_refused_start(&self, reason: &str) {
+        use std::io::Write;
+
+        warn!(process = self.name, "not started: {reason}");
+        if let Err(error) = spawn::open_log(&self.log).and_then(|mut log| writeln!(log, "cetcd: not started: {reason}"))
+        {
+            warn!(process = self.name, %error, "cannot write to the log");
+        }
+        self.store_record(Record::exited(self.clock.now(), self.quick_exits().saturating_add(1)));
+        (self.changed)();
+    }
+
+    /// The number of consecutive quick exits so far.
+    pub fn quick_exits(&self) -> u32 {
+        self.lock().record.as_ref().map_or(0, Record::quick_exits)
     }
 
     /// Resets the crash loop counter, because the next start has a different configuration.

@@ -29,7 +29,7 @@ pub use self::{
     error::{Error, SystemError},
     fingerprint::Fingerprint,
     members::{DatabasePart, MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
-    orchestrator::{InstanceRuntimes, ManagedObjects, ObjectInputs, Orchestrator},
+    orchestrator::{InstanceRuntimes, ManagedObjects, ObjectInputs, Orchestrator, VolumeDescription},
     software::Software,
     workloads::{
         ARCHIVER_SUBCOMMAND, CONFIG_DIR, CommandLine, Files, OnChange, REPORT_FILE, Workload, WorkloadId, WorkloadKind,

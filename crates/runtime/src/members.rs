@@ -1,6 +1,10 @@
 //! The runtime interface for members' processes and data.
 
-use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use async_trait::async_trait;
 use cetcd_core::{
@@ -14,7 +18,7 @@ use cetcd_core::{
         DataSpace, MemberData, OomKill, Process, inspection::Inspection, liveness::Liveness,
         quarantine::QuarantineFolder, stored_data::StoredData,
     },
-    recorded::{planned_stop::HostStop, v2::V2Data},
+    recorded::{backup::ExportedData, planned_stop::HostStop, v2::V2Data},
     report::disk::Disk,
     security::certificates::Validity,
 };
@@ -99,9 +103,21 @@ pub trait Members: Send + Sync + 'static {
     async fn read_log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error>;
 
     /// Moves the member's data to quarantine, under a name that starts with `label`. No member starts from it there.
+    /// The space that its WAL has only reserved is freed.
     ///
     /// Does nothing if there is no data. Fails while the process is running.
     async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error>;
+
+    /// Writes the database of the quarantined copy `name` to the new file `into` on the caller's machine, followed by the
+    /// entries that only its WAL has. The copy is not changed.
+    async fn export_quarantined(
+        &self,
+        _instance: &InstanceId,
+        _name: &str,
+        _into: &Path,
+    ) -> Result<ExportedData, Error> {
+        Err(Error::io("read quarantined data on another machine")(std::io::ErrorKind::Unsupported.into()))
+    }
 
     /// Removes the copy `name` that [`quarantine`](Self::quarantine) made.
     async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error>;
@@ -154,6 +170,12 @@ pub trait Members: Send + Sync + 'static {
     /// From then on, the runtime reports them as [released](MembersView::released), even after a restart.
     async fn release(&self, _instance: &InstanceId) -> Result<(), Error> {
         Err(Error::CannotRelease)
+    }
+
+    /// Fails with [`Error::NoSpace`] if `count` new members, each with a database of `bytes`, would take the space that
+    /// the running members need.
+    async fn require_room_for_members(&self, _count: u32, _bytes: u64) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Lists the file systems that hold members' data, with their free space.
@@ -230,6 +252,9 @@ pub struct NewData {
     /// The Raft index at which the log begins; the same for all members. With 0 the restore tool's own index stays.
     #[serde(default)]
     pub raft_index: u64,
+    /// Whether clients wait for this data, so that it may use the disk's reserve. Other members keep what they need.
+    #[serde(default)]
+    pub may_use_reserve: bool,
 }
 
 /// One observation of the members of an instance.
@@ -311,6 +336,9 @@ pub struct MemberView {
     /// Its process's limit of open files. An older agent does not report it.
     #[serde(default)]
     pub file_limit: Option<u64>,
+    /// Whether its process runs although its database file was deleted. An older agent does not report it.
+    #[serde(default)]
+    pub lacks_database: bool,
 }
 
 impl MemberView {
@@ -341,6 +369,7 @@ impl MemberView {
             liveness: None,
             directory: None,
             file_limit: None,
+            lacks_database: false,
         }
     }
 

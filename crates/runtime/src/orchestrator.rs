@@ -68,4 +68,18 @@ pub trait ManagedObjects: Send + Sync + 'static {
     /// Quarantines the volume of an unreachable member, under a name that starts with `label`. The member is no longer
     /// observed afterwards.
     async fn quarantine_volume(&self, ordinal: u32, label: &str) -> Result<(), Error>;
+
+    /// Describes a member's volume to a person who needs its data. Does no I/O.
+    fn describe_volume(&self, _ordinal: u32) -> Option<VolumeDescription> {
+        None
+    }
+}
+
+/// The volume of a member that no longer runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeDescription {
+    /// The name of its claim.
+    pub claim: String,
+    /// The shell commands that copy the member's data directory to a local folder of the claim's name.
+    pub copy_steps: Vec<String>,
 }

@@ -56,6 +56,19 @@ impl MemberSites for Hosts {
         let world = self.world.for_instance(instance).ok_or(SiteError::NoRuntime)?;
         world.members.standalone_setup(member, subnet_id).await.map_err(|error| SiteError::Runtime(error.into()))
     }
+
+    async fn lack_of_room(&self, count: u32) -> Option<String> {
+        // A member that is written to soon needs more than its empty files.
+        const FIRST_WRITES_BYTES: u64 = 32_000_000;
+
+        let error = self.world.members.require_room_for_members(count, FIRST_WRITES_BYTES).await.err()?;
+        matches!(error, cetcd_runtime::Error::NoSpace { .. }).then(|| error.to_string())
+    }
+
+    async fn stored_users(&self, instance: &Instance, ordinal: u32) -> Option<cetcd_core::security::users::UserTable> {
+        let world = self.world.for_instance(instance)?;
+        Some(world.members.read_stored_data(&instance.id, ordinal).await.ok()?.users)
+    }
 }
 
 #[async_trait]

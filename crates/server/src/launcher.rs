@@ -174,6 +174,16 @@ impl Launcher for HostSoftware {
         Ok(cetcd_runtime::DatabasePart { bytes, changed_at })
     }
 
+    fn find_reason_not_to_start(&self, data: &Path) -> io::Result<Option<String>> {
+        cetcd_etcd::damage::find_database_ahead(data)
+    }
+
+    fn export_data(&self, data: &Path, into: &Path) -> io::Result<cetcd_core::recorded::backup::ExportedData> {
+        cetcd_etcd::export::write(data, into, &|bytes| {
+            cetcd_host::files::require_free_space(into.parent().unwrap_or(into), bytes)
+        })
+    }
+
     fn stop_jobs(&self, instance: &InstanceId) -> io::Result<()> {
         jobs::stop_restore_tests(&self.restore_tests, instance).map_err(io::Error::other)
     }

@@ -61,7 +61,7 @@ use crate::{
     settings::{self, OnExpiry, RecoveryPolicy, Settings, start::Start},
     state::{self, Backend, DataDir, State},
     supervisor,
-    system::{MachineClock, SystemEntropy},
+    system::{ServiceClock, SystemEntropy},
     tls, watching,
 };
 
@@ -295,7 +295,7 @@ async fn open_shared_dependencies(
         networks: Arc::new(settings.networks.clone()),
         settings,
         dir,
-        clock: Arc::new(MachineClock),
+        clock: Arc::new(ServiceClock(Arc::clone(&view))),
         entropy: Arc::new(SystemEntropy),
         sealer: state.sealer.clone(),
         store,

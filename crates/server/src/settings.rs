@@ -13,6 +13,7 @@ mod etcd;
 mod external;
 mod identity;
 mod internet;
+pub mod kept;
 mod kubernetes;
 mod limits;
 mod load;

@@ -1,9 +1,15 @@
 //! The machine's clock and source of randomness.
 
+use std::sync::Arc;
+
 use cetcd_core::{
     Clock, Entropy,
-    base::clock::{Boot, SystemClock},
+    base::{
+        clock::{Boot, SystemClock},
+        running_time::RunningTime,
+    },
 };
+use cetcd_store::view::View;
 use jiff::{SignedDuration, Timestamp};
 use procfs_core::{FromRead, Uptime};
 
@@ -22,6 +28,23 @@ impl Clock for MachineClock {
         let seconds = Uptime::from_file("/proc/uptime").ok()?.uptime;
         let at = self.now().checked_sub(SignedDuration::try_from_secs_f64(seconds).ok()?).ok()?;
         Some(Boot { id, at })
+    }
+}
+
+/// The machine's clock, with the running time that the store has.
+pub struct ServiceClock(pub Arc<View>);
+
+impl Clock for ServiceClock {
+    fn now(&self) -> Timestamp {
+        MachineClock.now()
+    }
+
+    fn boot(&self) -> Option<Boot> {
+        MachineClock.boot()
+    }
+
+    fn running_time(&self) -> RunningTime {
+        self.0.running_time()
     }
 }
 

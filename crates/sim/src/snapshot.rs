@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 use crate::{Sim, host::ProcessState};
 
 /// The fields that depend on times, on random names or on the number of attempts.
-const VOLATILE_FIELDS: [&str; 30] = [
+const VOLATILE_FIELDS: [&str; 31] = [
+    "root_password_index",
     "next_event",
     "created_at",
     "updated_at",

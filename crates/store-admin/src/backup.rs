@@ -15,6 +15,8 @@ use cetcd_store::{
 };
 use serde_json::json;
 
+use crate::user::as_service_user;
+
 /// What a copy of the store contains.
 pub struct Copied {
     /// The store's revision.
@@ -32,7 +34,10 @@ pub async fn copy_store(installation: &Installation<'_>, file: &Path, with_key: 
         Backend::Embedded(State { store, .. }) => {
             let revision = store.copy_to(file).await?;
             // Keep a local copy too, so that `store recover` without a file finds nothing older than this backup.
-            State::save_recovery_copy(store, dir).await?;
+            as_service_user(dir, || {
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+                Ok(runtime.block_on(State::save_recovery_copy(store, dir))?)
+            })?;
             revision
         }
         Backend::Shared(_) => shared::copy_to(state.store.as_ref(), dir, file).await?,

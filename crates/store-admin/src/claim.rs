@@ -23,13 +23,6 @@ use cetcd_store::ownership::{self, ClonePrefix, Rights};
 use serde_json::json;
 
 use self::gather::PrefixMove;
-use super::user::{self, User};
-
-/// A claim writes backups, which the service must be able to read and delete. Root therefore runs `work` as the owner
-/// of the data directory `dir`.
-pub fn as_service_user(dir: &Path, work: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    user::run_as(User::owner_of(dir).as_ref(), work)
-}
 
 /// The service's read-only locations, and those that a person has chosen to claim.
 pub struct PendingClaim<'a> {

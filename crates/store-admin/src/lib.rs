@@ -15,7 +15,7 @@ pub mod relocate;
 mod report;
 pub mod rotate;
 mod source;
-mod user;
+pub mod user;
 mod wording;
 
 pub use self::wording::format_utc;

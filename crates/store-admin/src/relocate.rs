@@ -56,7 +56,7 @@ pub(crate) async fn stored_snapshots(store: &dyn Store) -> Result<Vec<Snapshot>>
         all.push(records::decode::<Snapshot>(entry)?.value);
     }
     all.retain(Snapshot::is_stored);
-    all.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.taken_at()));
+    all.sort_by(|a, b| b.sort_key().cmp(&a.sort_key()));
     Ok(all)
 }
 

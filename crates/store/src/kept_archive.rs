@@ -1,6 +1,6 @@
 //! The owner of a WAL archive that has outlived its instance. The backup key stays for as long as this record does.
 
-use cetcd_core::{InstanceId, recorded::backup::Outline};
+use cetcd_core::{InstanceId, base::running_time::RunningTime, recorded::backup::Outline};
 use serde::{Deserialize, Serialize};
 
 use crate::records::Decode;
@@ -17,6 +17,9 @@ pub struct KeptArchive {
     pub region: String,
     /// Its last name and settings.
     pub outline: Outline,
+    /// The running time and the time of its deletion. Absent in a record of 0.8.0 or earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_at: Option<(RunningTime, jiff::Timestamp)>,
 }
 
 impl Decode for KeptArchive {}

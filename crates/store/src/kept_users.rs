@@ -13,6 +13,11 @@ pub fn key(id: &InstanceId) -> String {
     format!("{}kept-users", records::secrets_prefix(id))
 }
 
+/// Whether the record can hold these users and roles.
+pub fn fits(users: &UserTable) -> bool {
+    Zeroizing::new(records::encode(users)).len() <= MAX_BYTES
+}
+
 /// An operation that seals and writes the record. `None` if it exceeds [`MAX_BYTES`].
 pub fn put(sealer: &Sealer, id: &InstanceId, users: &UserTable) -> Option<Op> {
     let plain = Zeroizing::new(records::encode(users));

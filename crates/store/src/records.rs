@@ -11,6 +11,8 @@
 //! | `/ancestry/{id}` | see [`crate::ancestry`]; outlives its instance | both |
 //! | `/kept-archives/{id}` | [`KeptArchive`](crate::kept_archive::KeptArchive) | the controller |
 //! | `/kept-data/{id}` | [`KeptData`](crate::kept_data::KeptData) | both |
+//! | `/kept-passwords/{id}` | see [`crate::remains`], sealed | the controller |
+//! | `/running-time` | see [`crate::running_time`] | the controller |
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
 //! | `/backup-storage` | [`StorageHealth`](cetcd_core::recorded::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |

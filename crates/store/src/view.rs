@@ -14,6 +14,7 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
+    base::running_time::RunningTime,
     recorded::{
         backup::{Outline, Snapshot, StorageHealth},
         lineage::ancestry::Ancestry,
@@ -41,9 +42,10 @@ use crate::{
 const CHANGE_BUFFER_SIZE: usize = 1024;
 
 /// The records that the view loads. Events, usage and secrets are most of the store, and it needs none of their values.
-static LOADED_SELECTIONS: [Selection; 13] = [
+static LOADED_SELECTIONS: [Selection; 14] = [
     Selection::Entries(ancestry::PREFIX),
     Selection::Entries(LEADER_KEY),
+    Selection::Entries(crate::running_time::KEY),
     Selection::Entries(records::STORAGE_HEALTH_KEY),
     Selection::Entries(INSTANCES_PREFIX),
     Selection::Entries(STATUS_PREFIX),
@@ -116,6 +118,7 @@ struct Tables {
     kept_archives: BTreeMap<InstanceId, Arc<KeptArchive>>,
     kept_data: BTreeMap<InstanceId, Arc<KeptData>>,
     backup_storage: Arc<StorageHealth>,
+    running_time: RunningTime,
     prometheus: BTreeMap<PrometheusId, Arc<Prometheus>>,
     prometheus_status: BTreeMap<PrometheusId, Arc<PrometheusStatus>>,
 }
@@ -448,6 +451,16 @@ impl View {
         self.read_tables().kept_data.values().cloned().collect()
     }
 
+    /// The snapshots of all instances that were taken for a copy.
+    pub fn snapshots_for_copies(&self) -> Vec<Arc<Snapshot>> {
+        self.read_tables().snapshots.values().filter(|snapshot| snapshot.for_copy).cloned().collect()
+    }
+
+    /// The service's running time, as it was last stored.
+    pub fn running_time(&self) -> RunningTime {
+        self.read_tables().running_time
+    }
+
     /// The owner's decisions about an instance's history.
     pub fn ancestry(&self, id: &InstanceId) -> Ancestry {
         self.read_tables().ancestries.get(id).cloned().unwrap_or_default()
@@ -523,6 +536,8 @@ impl Tables {
             self.ancestries.insert(id, records::decode(entry)?.value);
         } else if entry.key == records::STORAGE_HEALTH_KEY {
             self.backup_storage = Arc::new(records::decode(entry)?.value);
+        } else if entry.key == crate::running_time::KEY {
+            self.running_time = records::decode(entry)?.value;
         }
         Ok(())
     }

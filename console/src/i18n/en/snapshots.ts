@@ -41,7 +41,8 @@ export const snapshots = {
   'snapshots.withAuth': 'etcd credentials (if authentication is on)',
   'snapshots.credentials': 'If clients use passwords or your own CA',
   'snapshots.rootPassword': 'Password of the etcd user root',
-  'snapshots.rootPasswordHint': 'The password at the time of the backup. Needed only if clients signed in without certificates and cetcd no longer has it, such as after a deletion.',
+  'snapshots.rootPasswordHint': 'The password at the time of the backup. Needed only if clients signed in without certificates and cetcd does not know it.',
+  'snapshots.rootPasswordNeeded': 'cetcd does not know the password of root. Enter it below, or the new instance waits for it.',
   'policies.create': 'Create policy',
   'policies.edit': 'Edit',
   'policies.editTitle': 'Edit {name}',
@@ -49,6 +50,8 @@ export const snapshots = {
   'policies.none': 'No backup policies',
   'policies.noneHint':
     'This instance has no scheduled snapshots. Create a policy to take them, for example every hour.',
+  'policies.timeOfDay': 'Time of day',
+  'policies.timeOfDayHint': 'Such as 02:30, which is in UTC, or 02:30 Europe/Berlin. Without a time, the interval counts from the last run.',
   'policies.title': 'Backup policies',
   'policies.newest': 'Latest {count}',
   'policies.hourly': '{count} hourly',

@@ -16,6 +16,7 @@ import { given } from '../../ui/useForm'
 import { isComplete } from '../ca'
 import { OwnCa } from '../OwnCa'
 import { keepWarnings } from './RestoreWarnings'
+import { useRecovery } from './recovery'
 import { type Preset, useSourceChoice } from './SourceChoice'
 
 interface Props {
@@ -39,6 +40,7 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
   const [ca, setCa] = useState<EtcdCaInput>()
   const [restoreUsers, setRestoreUsers] = useState(false)
   const inPlace = where === 'place'
+  const needsPassword = useRecovery(instance.InstanceId).recovery?.NeedsRootPassword === true
   // The field for the confirming name takes the focus when it appears, which would end a choice by the arrow keys.
   const chooseTarget = (target: string) => {
     const select = document.activeElement
@@ -99,7 +101,8 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
           <Field label={t('snapshots.newName')}>
             {(control) => <Input {...control} value={name} onChange={setName} />}
           </Field>
-          <details>
+          {needsPassword && <Alert theme="warning" message={t('snapshots.rootPasswordNeeded')} />}
+          <details open={needsPassword}>
             <summary>{t('snapshots.credentials')}</summary>
             <div className="stack">
               <Field label={t('snapshots.rootPassword')} hint={t('snapshots.rootPasswordHint')}>

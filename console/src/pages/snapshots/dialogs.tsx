@@ -17,6 +17,8 @@ import { OtherBackups } from '../backups/NewestData'
 import type { Policy, Snapshot } from './backups'
 import { useLoss } from './useLoss'
 
+const DAY_SECONDS = 86_400
+
 interface Props {
   id: string
   onClose: () => void
@@ -91,12 +93,15 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
   const [name, setName] = useState(policy?.Name ?? '')
   const [every, setEvery] = useState(String(policy?.BackupInterval ?? 3600))
   const [count, setCount] = useState(String(policy?.MaxBackupCount ?? 24))
+  const [time, setTime] = useState(policy?.TimeOfDay ?? '')
+  const isDaily = Number(every) > 0 && Number(every) % DAY_SECONDS === 0
   const unchecked = useForm(policy ? 'ModifyEtcdSnapshotPolicy' : 'CreateEtcdSnapshotPolicy', {
     InstanceId: id,
     SnapshotPolicyName: name.trim(),
     BackupSettings: { BackupInterval: numberOf(every), MaxBackupCount: numberOf(count) },
+    TimeOfDay: isDaily ? time.trim() : '',
   })
-  const schedule = (one: Policy) => ({ every: String(one.BackupInterval), count: String(one.MaxBackupCount) })
+  const schedule = (one: Policy) => ({ every: String(one.BackupInterval), count: String(one.MaxBackupCount), time: one.TimeOfDay ?? '' })
   const [form, notice] = useUnchanged(
     unchecked,
     policy && {
@@ -105,6 +110,7 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
       show: (present: ReturnType<typeof schedule>) => {
         setEvery(present.every)
         setCount(present.count)
+        setTime(present.time)
       },
     },
   )
@@ -134,6 +140,11 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
           {(control) => <Input {...control} value={count} onChange={setCount} />}
         </Field>
       </div>
+      {isDaily && (
+        <Field label={t('policies.timeOfDay')} hint={t('policies.timeOfDayHint')} problem={form.problem('TimeOfDay')}>
+          {(control) => <Input {...control} value={time} onChange={setTime} />}
+        </Field>
+      )}
       {loss}
       {notice}
     </FormDialog>

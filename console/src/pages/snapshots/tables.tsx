@@ -73,7 +73,7 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
           <dd>{t('snapshots.adopted')}</dd>
         </>
       )}
-      {snapshot.KeptFor === 'deletion' && (
+      {(snapshot.KeptFor === 'deletion' || snapshot.KeptFor === 'copy') && (
         <>
           <dt>{t('deleted.keptUntil')}</dt>
           <dd>
@@ -81,7 +81,7 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
           </dd>
         </>
       )}
-      {snapshot.KeptFor && snapshot.KeptFor !== 'deletion' && (
+      {(snapshot.KeptFor === 'keys_vanished' || snapshot.KeptFor === 'replaced_writes') && (
         <>
           <dt>{t('policies.retention')}</dt>
           <dd>{t(snapshot.KeptFor === 'keys_vanished' ? 'snapshots.keysVanished' : 'snapshots.replacedWrites')}</dd>
@@ -168,7 +168,7 @@ export function PolicyTable({ policies, edit, retain, remove }: PolicyProps) {
         marks={(policy) => ({ 'data-policy': policy.Name })}
         columns={[
           { title: t('column.policy'), cell: (policy) => policy.Name },
-          { title: t('column.every'), cell: (policy) => interval(policy.BackupInterval) },
+          { title: t('column.every'), cell: (policy) => [interval(policy.BackupInterval), policy.TimeOfDay].filter(Boolean).join(' · ') },
           { title: t('column.kept'), cell: (policy) => t('policies.newest', { count: policy.MaxBackupCount }) },
           { title: t('column.alsoKept'), cell: (policy) => tiers(policy, t) },
           { title: t('column.proof'), cell: (policy) => proving(policy.ProveEvery, t) },

@@ -23,7 +23,7 @@ action! {
         ],
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, LimitExceededQuotaEtcdLimit, OperationDenied,
-            ResourceNotFound, ResourceUnavailable, UnsupportedOperation,
+            ResourceInsufficient, ResourceNotFound, ResourceUnavailable, UnsupportedOperation,
         ],
         request: CreateEtcdInstanceRequest {
             /// Name of the instance, 1 to 60 characters, no control characters. White space around it is removed.

@@ -29,6 +29,9 @@ action! {
             "Latest" latest: Option<EtcdRecoveryPoint>;
             /// Whether RestoreEtcdSnapshot refuses Latest without AcceptLoss, because newer data may exist.
             "NeedsAcceptLoss" needs_accept_loss: bool => example("false");
+            /// Whether a restore into a new instance needs RootPassword, because clients log in with passwords and the
+            /// service does not know root's.
+            "NeedsRootPassword" needs_root_password: bool => example("false");
             /// The restore of the newest data, in a form that the instance accepts. Null if nothing can be restored.
             "Restore" restore: Option<EtcdRestoreStep>;
             /// The data that Newest lacks or may lack, and the obstacles to restoring it.
@@ -47,6 +50,6 @@ action! {
             "CheckedAt" checked_at: String => example("2026-01-02T09:00:00Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"State":"serving","Summary":"No usable backup yet.","Newest":null,"Latest":null,"NeedsAcceptLoss":false,"Restore":null,"Omissions":[],"Alternatives":[],"Snapshots":[],"Ranges":[],"Gaps":[],"Archiving":false,"CheckedAt":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"serving","Summary":"No usable backup yet.","Newest":null,"Latest":null,"NeedsAcceptLoss":false,"NeedsRootPassword":false,"Restore":null,"Omissions":[],"Alternatives":[],"Snapshots":[],"Ranges":[],"Gaps":[],"Archiving":false,"CheckedAt":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -70,6 +70,9 @@ action! {
             "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
             /// Backup schedule and retention.
             "BackupSettings" backup_settings: Option<EtcdBackupSettings>;
+            /// The time at which the policy runs, if BackupInterval is a number of whole days: `02:30` in UTC, or
+            /// `02:30 Asia/Shanghai`. By default, the first run is within an hour. This parameter is a cetcd extension.
+            "TimeOfDay" time_of_day: Option<String> => length(0, 80), example("");
         }
         response: CreateEtcdSnapshotPolicyResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotPolicyName":"test","BackupSettings":{"BackupInterval":3600,"MaxBackupCount":24}}"#,
@@ -113,6 +116,9 @@ action! {
             "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
             /// Backup schedule and retention.
             "BackupSettings" backup_settings: EtcdBackupSettings;
+            /// The time at which the policy runs, if BackupInterval is a number of whole days: `02:30` in UTC, or
+            /// `02:30 Asia/Shanghai`. An empty value removes it. This parameter is a cetcd extension.
+            "TimeOfDay" time_of_day: Option<String> => length(0, 80), example("");
         }
         response: ModifyEtcdSnapshotPolicyResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotPolicyName":"test","BackupSettings":{"BackupInterval":3600,"MaxBackupCount":24}}"#,

@@ -13,7 +13,9 @@ structure! {
         "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
             example("done");
         /// What triggered the backup. `before_upgrade` also stands for the snapshots before and after a downgrade.
-        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import", "before_drain", "before_deletion"]),
+        /// `before_drain` also stands for the one before the restart of a member whose database file was deleted.
+        /// A `copy` was taken or built only to restore it into a new instance.
+        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import", "before_drain", "before_deletion", "copy"]),
             example("manual");
         /// Name of the policy that took the backup. Null if no policy took it.
         "Policy" policy: Option<String> => example("default-backup-policy");
@@ -71,8 +73,9 @@ structure! {
         "LiveKeys" live_keys: Option<u64> => example("800");
         /// Why retention keeps the snapshot whatever its count says. `keys_vanished`: it is the last one before most keys
         /// vanished. `replaced_writes`: it is the last one of data that a restore replaced. `deletion`: the deletion of
-        /// the instance took it, and it is deleted at KeptUntil. Null otherwise.
-        "KeptFor" kept_for: Option<String> => values(&["keys_vanished", "replaced_writes", "deletion"]), example("keys_vanished");
+        /// the instance took it. `copy`: a restore into a new instance took it. These two are deleted after KeptUntil,
+        /// unless they are still needed. Null otherwise.
+        "KeptFor" kept_for: Option<String> => values(&["keys_vanished", "replaced_writes", "deletion", "copy"]), example("keys_vanished");
         /// When KeptFor ends, RFC 3339 in UTC. Null without KeptFor.
         "KeptUntil" kept_until: Option<String> => example("2026-11-30T11:00:00Z");
     }
@@ -103,14 +106,16 @@ structure! {
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
         /// The restore of that data. Null if nothing can be restored.
         "Restore" restore: Option<EtcdRestoreStep>;
-        /// When the final snapshots and the quarantined data expire that the deletion kept by itself, RFC 3339 in UTC.
-        /// Null if there are none.
+        /// Until when the final snapshots and the quarantined data stay at least that the deletion kept by itself, RFC 3339
+        /// in UTC. Null if there are none, or if only the newest snapshot is left, which outlasts the other backups.
         "KeptUntil" kept_until: Option<String> => example("2026-11-30T10:00:00Z");
         /// Where a member's data is quarantined, because it may have writes that no backup has: a path on the members'
         /// machine, or on Kubernetes the namespace and the volume claim. Null if none is.
         "QuarantinedIn" quarantined_in: Option<String> => example("/var/lib/cetcd/runtime/aside/etcd-abcd1234/20261123T100000Z-0");
         /// Why it is quarantined. Empty without QuarantinedIn.
         "QuarantineMsg" quarantine_msg: String => example("no member serves, so the final snapshot cannot be taken");
+        /// The shell commands that copy the quarantined data into a new instance. Empty without QuarantinedIn.
+        "QuarantineSteps" quarantine_steps: Option<Vec<String>> => example("[\"cetcd import /var/lib/cetcd/runtime/aside/etcd-abcd1234/20261123T100000Z-0 --new NAME\"]");
         /// When its deletion finished, RFC 3339 in UTC. Null once the task of the deletion has expired.
         "DeletedAt" deleted_at: Option<String> => example("2026-11-23T10:00:05Z");
     }
@@ -135,6 +140,8 @@ structure! {
         "ProveEvery" prove_every: u64 => example("1");
         /// Whether the policy deletes snapshots early if the backup folder has no room for a new one.
         "ThinsWhenFull" thins_when_full: Option<bool> => example("true");
+        /// The time at which the policy runs, with its time zone unless that is UTC. Null if it has none.
+        "TimeOfDay" time_of_day: Option<String> => example("02:30 Asia/Shanghai");
         /// Scheduled time of the last backup that was started, RFC 3339 in UTC. Null before the first backup.
         "LastSlot" last_slot: Option<String> => example("2026-11-23T10:00:00Z");
         /// Scheduled time of the next backup, RFC 3339 in UTC.

@@ -63,7 +63,7 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 17] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 19] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
@@ -75,6 +75,8 @@ const EXTENSION_PARAMETERS: [(&str, &str); 17] = [
     ("CreateEtcdInstance", "RootPassword"),
     ("CreateEtcdSnapshot", "PointInTime"),
     ("CreateEtcdSnapshot", "AcceptLoss"),
+    ("CreateEtcdSnapshotPolicy", "TimeOfDay"),
+    ("ModifyEtcdSnapshotPolicy", "TimeOfDay"),
     ("ModifyEtcdConfiguration", "Resources"),
     ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
@@ -438,8 +440,8 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         actions().iter().flat_map(|info| info.request.iter().chain(info.response).map(move |field| (info.name, field)));
     for (place, field) in of_structures.chain(of_actions) {
         let private_key = field.name == "Key" && !NAMES_OF_ETCD_KEYS.contains(&place);
-        // `NeedResetPassword` is a flag.
-        let password = field.name.contains("Password") && field.name != "NeedResetPassword";
+        let is_flag = ["NeedResetPassword", "NeedsRootPassword"].contains(&field.name);
+        let password = field.name.contains("Password") && !is_flag;
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]
             .contains(&field.name)
             || password

@@ -22,13 +22,7 @@ pub struct SizeLimitCut<'a> {
 /// timeline is dropped before the current one has a base: after a rollback, any of the others may have the newest data.
 pub fn plan_size_limit_cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<SizeLimitCut<'a>> {
     let limit = record.max_bytes()?;
-    let counts = |timeline: &&Timeline| {
-        let is_rival = record.timelines.iter().any(|summary| summary.id == timeline.id && summary.is_rival);
-        record.owned.contains(&timeline.id)
-            && !is_rival
-            && !record.spared.contains(&timeline.id)
-            && !record.is_dropped(&timeline.id)
-    };
+    let counts = |timeline: &&Timeline| record.may_drop(&timeline.id) && !record.is_dropped(&timeline.id);
     let timelines: Vec<&Timeline> = catalog.timelines.iter().filter(counts).collect();
     let bytes = |timeline: &Timeline| timeline.objects().map(|object| object.bytes).sum::<u64>();
     let total: u64 = timelines.iter().copied().map(bytes).sum();

@@ -61,8 +61,9 @@ pub enum UpkeepOutcome {
     Failed,
 }
 
-/// The current timeline, the end of the last skipped gap, and the numbers of locations, breaks and unusable objects.
-type ListedState = (Option<String>, u64, usize, usize, usize);
+/// The current timeline, the end of the last skipped gap, the numbers of locations, breaks and unusable objects, and
+/// the lowered size limit.
+type ListedState = (Option<String>, u64, usize, usize, usize, Option<u64>);
 
 fn listed_state(record: &ArchiveRecord) -> ListedState {
     let timeline = record.current.as_ref().map(|current| current.timeline.clone());
@@ -72,6 +73,7 @@ fn listed_state(record: &ArchiveRecord) -> ListedState {
         record.locations.len(),
         record.breaks.values().map(Vec::len).sum(),
         record.damaged.len() + record.unreadable.names.len(),
+        record.squeezed_to,
     )
 }
 

@@ -22,7 +22,8 @@ pub fn restores_from_archive_of(instance: &Instance, source: &InstanceId) -> boo
 }
 
 impl Rebuilds {
-    pub(super) fn is_any_running(&self) -> bool {
+    /// Whether a moment is being rebuilt.
+    pub fn is_any_running(&self) -> bool {
         self.is_snapshot_rebuilding()
             || self.restores.iter().any(|(instance, status)| self.is_restore_rebuilding(instance, status))
     }

@@ -34,7 +34,18 @@ pub struct Sizes {
 
 impl ArchiveRecord {
     pub(crate) fn max_bytes(&self) -> Option<u64> {
+        self.chosen_max_bytes().map(|limit| limit.min(self.squeezed_to.unwrap_or(limit)))
+    }
+
+    /// The size limit of the settings.
+    pub fn chosen_max_bytes(&self) -> Option<u64> {
         self.max_mib.map(|mib| mib.saturating_mul(1 << 20))
+    }
+
+    /// Whether the size limit may drop this timeline: it is this service's, and has no writes that the newest one lacks.
+    pub fn may_drop(&self, timeline: &str) -> bool {
+        let is_rival = self.timelines.iter().any(|summary| summary.id == timeline && summary.is_rival);
+        self.owned.contains(timeline) && !is_rival && !self.spared.contains(timeline)
     }
 
     /// The size at the last listing, and the uploads since.
@@ -92,7 +103,7 @@ impl ArchiveRecord {
     /// The size of the newest base, if it is so large that the archive exceeds its limit before the next base.
     pub(crate) fn oversized_base_bytes(&self) -> Option<u64> {
         let base = self.scan.sizes.base;
-        self.max_bytes().is_some_and(|limit| base > limit - limit / BASES_PER_SIZE_LIMIT).then_some(base)
+        self.chosen_max_bytes().is_some_and(|limit| base > limit - limit / BASES_PER_SIZE_LIMIT).then_some(base)
     }
 
     /// Marks everything before a cut as dropped. The chores then delete it.

@@ -65,11 +65,16 @@ impl StoredBackups {
         let context = records::backup_key_key(id);
         if self.find_backup_key(id, place).await?.is_none() {
             let drawn = BackupKey::generate(self.dependencies.entropy.as_ref());
-            let txn = Txn::new()
-                .when(Compare::absent(context.clone()))
-                .if_instance_exists(id)
-                .then(records::put_secret(&self.dependencies.sealer, &context, drawn.as_bytes()));
-            self.dependencies.store.txn(txn).await?;
+            // Nothing would remove the key of an instance that has neither of these records.
+            for owner in [records::instance_key(id), cetcd_store::kept_data::key(id)] {
+                let txn = Txn::new()
+                    .when(Compare::absent(context.clone()))
+                    .when(Compare::present(owner))
+                    .then(records::put_secret(&self.dependencies.sealer, &context, drawn.as_bytes()));
+                if self.dependencies.store.txn(txn).await?.succeeded {
+                    break;
+                }
+            }
         }
         // Read it back, because another process may have generated the key first.
         let key = self.require_backup_key(id, place).await?;

@@ -39,6 +39,7 @@ impl StoredBackups {
                 bucket: bucket.clone(),
                 location: Some(place.name.clone()),
                 rebuilt: true,
+                for_copy: instance.id != *source,
                 ..Snapshot::new_pending(instance, restore.snapshot.clone(), Origin::Manual, moment.time, id.to_string())
             };
             snapshot.begin_attempt(moment.time);

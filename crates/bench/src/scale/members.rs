@@ -292,6 +292,7 @@ impl cetcd_runtime::Members for Members {
                 liveness: None,
                 directory: None,
                 file_limit: None,
+                lacks_database: false,
             })
         };
         let members = status.members.iter().filter_map(view).collect();

@@ -114,6 +114,19 @@ fn fail_if_withdrawn(client: &Client, delete: &Delete, before: Option<&Etcd>) ->
     anyhow::bail!("{}", change::describe_task_error(client, failed)?)
 }
 
+/// Prints the commands that import the quarantined data of a deleted instance.
+pub(super) fn print_quarantine_steps(ui: &Ui, kept: &EtcdDeletedInstance) {
+    let steps: Vec<_> = kept.quarantine_steps.iter().flatten().map(|step| one_line(step)).collect();
+    if !steps.is_empty() {
+        inform!(
+            ui,
+            "To copy the quarantined data of {} into a new instance:\n  {}",
+            kept.instance_id,
+            steps.join("\n  ")
+        );
+    }
+}
+
 /// Says what is left of the instance, and ends with the restore of its newest data.
 fn report_kept_data(ui: &Ui, kept: Option<&EtcdDeletedInstance>) {
     let Some(kept) = kept else { return inform!(ui, "It has no backup to restore.") };
@@ -122,6 +135,7 @@ fn report_kept_data(ui: &Ui, kept: Option<&EtcdDeletedInstance>) {
         let why = one_line(&kept.quarantine_msg);
         confirm::print_wrapped(ui, &format!("warning: the backups may lack writes: {why}."));
         inform!(ui, "A member's data is quarantined until {until}, in:\n  {}", one_line(place));
+        print_quarantine_steps(ui, kept);
     } else if kept.kept_until.is_some() {
         inform!(ui, "Its final snapshot is kept until {until}.");
     }

@@ -23,6 +23,7 @@ use cetcd_backup::{Location, store::probe};
 use cetcd_backup_storage::StoredBackups;
 use cetcd_cluster::ClusterClient;
 use cetcd_core::{
+    base::shell::quote,
     desired::policy::Policy,
     recorded::backup::{Snapshot, StorageHealth},
     report::{
@@ -33,6 +34,7 @@ use cetcd_core::{
 use cetcd_etcd::Installer;
 use cetcd_recovery::StoreCopies;
 use cetcd_store::{Store, ownership, records, state::STORE_FILE};
+use cetcd_store_admin::user;
 use serde_json::{Value, json};
 
 use crate::{
@@ -248,7 +250,21 @@ async fn check_store(dir: &Path) -> Result<CheckOutcome> {
     {
         return Ok(CheckOutcome::Warning(format!("{} has no store yet; `cetcd serve` creates it", dir.display())));
     }
+    let problem = user::find_file_of_root(dir)?.map(|file| {
+        let (file, dir) = (file.display(), quote(&dir.to_string_lossy()));
+        format!(
+            "{file} belongs to root, so a service that runs as the directory's owner cannot use it. For such a service, \
+             run `sudo chown -R --reference={dir} {dir}`"
+        )
+    });
+    if let Some(problem) = problem.as_ref().filter(|_| !user::was_served_by_root(dir)) {
+        bail!("{problem}");
+    }
+
     state::open_existing(dir).await?;
+    if let Some(problem) = problem {
+        return Ok(CheckOutcome::Warning(problem));
+    }
     Ok(CheckOutcome::Well("the store is readable, and the master key decrypts it".to_owned()))
 }
 

@@ -113,6 +113,7 @@ fn list_deleted(client: &Client) -> Result<()> {
                 one.instance_id,
                 ui.format_time(until)
             );
+            super::delete::print_quarantine_steps(ui, one);
         }
         let (id, Some(step)) = (&one.instance_id, one.restore.as_ref().map(steps::read_restore)) else { continue };
         if step.accepts_loss() {

@@ -32,7 +32,7 @@ pub enum Policies {
     },
     /// Create a backup policy. By default it takes a backup every hour and keeps 24
     #[command(add = Examples(&[
-        ("A backup every day, kept for a month", "backup-policy create shop nightly --interval 24h --keep 30"),
+        ("A backup every night, kept for a month", "backup-policy create shop nightly --at '02:30 Europe/Berlin' --keep 30"),
     ]))]
     Create(Settings),
     /// Change a backup policy. Omitted options are not changed
@@ -64,6 +64,9 @@ pub struct Settings {
     #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
     #[arg(add = Parameters(&["BackupInterval"]))]
     interval: Option<u64>,
+    /// Time of day for an interval of whole days, such as 02:30 (UTC) or '02:30 Asia/Shanghai'. '' removes it
+    #[arg(long, value_name = "TIME", add = Parameters(&["TimeOfDay"]))]
+    at: Option<String>,
     /// Number of most recent backups to keep
     #[arg(long, value_name = "COUNT", add = Parameters(&["MaxBackupCount"]))]
     keep: Option<u64>,
@@ -93,12 +96,18 @@ pub fn run(global: &Global, command: &Policies) -> Result<()> {
     match command {
         Policies::List { id } => list(client, id),
         Policies::Create(settings) => {
-            let Settings { interval, keep, user, bucket, .. } = settings;
+            let Settings { interval, at, keep, user, bucket, .. } = settings;
             // The parameter always has a count, which would turn off the default policy's daily snapshots.
-            let has_any = interval.is_some() || keep.is_some() || user.is_some() || bucket.is_some();
-            let backup_settings = has_any.then(|| backup_settings(settings, 3600, 24)).transpose()?;
+            let has_any = interval.is_some() || at.is_some() || keep.is_some() || user.is_some() || bucket.is_some();
+            let hours = if at.as_ref().is_some_and(|time| !time.is_empty()) { 24 } else { 1 };
+            let backup_settings = has_any.then(|| backup_settings(settings, hours * 3600, 24)).transpose()?;
             let (instance_id, snapshot_policy_name) = (settings.id.clone(), settings.name.clone());
-            client.call(&CreateEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings })?;
+            client.call(&CreateEtcdSnapshotPolicyRequest {
+                instance_id,
+                snapshot_policy_name,
+                backup_settings,
+                time_of_day: at.clone(),
+            })?;
             update_retention(client, settings)?;
             inform!(ui, "{}: created policy {}", settings.id, settings.name);
             Ok(())
@@ -110,6 +119,7 @@ pub fn run(global: &Global, command: &Policies) -> Result<()> {
                 instance_id: settings.id.clone(),
                 snapshot_policy_name: settings.name.clone(),
                 backup_settings: backup_settings(settings, present.backup_interval, present.max_backup_count)?,
+                time_of_day: settings.at.clone(),
             })?;
             update_retention(client, settings)?;
             inform!(ui, "{}: updated policy {}", settings.id, settings.name);
@@ -212,14 +222,14 @@ fn list(client: &Client, id: &str) -> Result<()> {
         let headings = ["name", "every", "keeps", "restore tests", "last", "next"];
         return ui.print_items(&answer, |f| f.policies, headings, |policy| terminal_row(policy));
     }
-    let headings = ["name", "every s", "kept", "hourly", "daily", "weekly", "prove every", "last", "next"];
+    let headings = ["name", "every s", "kept", "hourly", "daily", "weekly", "prove every", "last", "next", "at"];
     ui.print_items(
         &answer,
         |f| f.policies,
         headings,
         |policy| {
             cells!(policy; name, backup_interval, max_backup_count, keep_hourly, keep_daily, keep_weekly, prove_every,
-            last_slot, next_slot)
+            last_slot, next_slot, time_of_day)
         },
     )
 }
@@ -236,7 +246,8 @@ fn terminal_row(policy: &EtcdBackupPolicy) -> [String; 6] {
     let last = policy.last_slot.clone().unwrap_or_default();
     [
         policy.name.clone(),
-        duration::format_exact(policy.backup_interval),
+        duration::format_exact(policy.backup_interval)
+            + &policy.time_of_day.as_ref().map_or_default(|time| format!(" at {time}")),
         kept.join(", "),
         tests,
         last,

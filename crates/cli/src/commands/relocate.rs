@@ -43,6 +43,10 @@ pub struct Move {
 
 /// Moves every stored snapshot and the archive of the chosen instances. One that fails does not stop the others.
 pub fn run(global: &Global, wanted: &Move) -> Result<()> {
+    cetcd_store_admin::user::as_service_user(&global.data_dir(), || move_selected(global, wanted))
+}
+
+fn move_selected(global: &Global, wanted: &Move) -> Result<()> {
     let ui = &global.ui;
     let from = wanted.from.as_deref().map(Location::parse).transpose().context("--from")?;
     let (credentials, dir) = (credentials(wanted)?, global.data_dir());

@@ -22,6 +22,8 @@ use cetcd_core::{
 };
 
 use super::auth;
+use secrecy::ExposeSecret;
+
 use crate::{
     Global,
     backups::backup_overview,
@@ -156,9 +158,13 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
              with --new NAME"
         );
     }
-    let root_password = root_password(wanted)?;
+    let given_password = root_password(wanted)?;
     let here = Client::open(global)?;
     names::include_deleted(&here, id)?;
+    let root_password = match given_password {
+        None if wanted.new.is_some() => ask_for_needed_password(&here, id)?,
+        given => given,
+    };
     if wanted.new.is_none() {
         require_same_version_and_size(&here, id, wanted)?;
     }
@@ -305,6 +311,17 @@ fn root_password(wanted: &Restore) -> Result<Option<String>> {
         Some(_) if wanted.password_stdin => password::existing_from_stdin().map(Some),
         Some(_) => Ok(password::from_variable(auth::ROOT_PASSWORD_VARIABLE)?.filter(|password| !password.is_empty())),
     }
+}
+
+/// Asks a person for root's password, if a copy needs it and the service does not know it.
+fn ask_for_needed_password(client: &Client, id: &str) -> Result<Option<String>> {
+    let is_needed = || recovery::fetch_report(client, id, false).is_ok_and(|report| report.needs_root_password);
+    if client.is_dry_run() || !crate::confirm::should_prompt(false) || !is_needed() {
+        return Ok(None);
+    }
+
+    inform!(client.ui(), "The new instance needs the password that root had when the backup was taken.");
+    Ok(password::current_root_password()?.map(|password| password.expose_secret().to_owned()))
 }
 
 /// Fails if the restore waits for root's password. A caller who may not read the instance's health keeps waiting.

@@ -309,7 +309,7 @@ fn row(ui: &Ui, backup: &Reply<EtcdBackup>) -> [String; 11] {
 
 fn why_kept(ui: &Ui, backup: &EtcdBackup) -> Option<String> {
     let event = match backup.kept_for.as_deref()? {
-        "deletion" => return Some(format!("expires {}", ui.format_time(backup.kept_until.as_deref()?))),
+        "deletion" | "copy" => return Some(format!("expires {}", ui.format_time(backup.kept_until.as_deref()?))),
         "keys_vanished" => "most keys vanished",
         _ => "a restore",
     };

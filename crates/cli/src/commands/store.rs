@@ -16,6 +16,7 @@ use cetcd_server::settings;
 use cetcd_store_admin::{
     backup::{Copied, copy_key, copy_store},
     migrate::{Migrated, migrate_store},
+    user::as_service_user,
 };
 use clap::Subcommand;
 
@@ -83,6 +84,14 @@ pub fn run(global: &Global, command: &Stores) -> Result<()> {
         return claim::run(global, options);
     }
 
+    match command {
+        // These write at a path that the caller names.
+        Stores::Backup { .. } | Stores::Rehearse(_) => run_to_end(global, command),
+        _ => as_service_user(&global.data_dir(), || run_to_end(global, command)),
+    }
+}
+
+fn run_to_end(global: &Global, command: Stores) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         match command {

@@ -98,6 +98,10 @@ pub fn verify(global: &Global, verify: &Verify) -> Result<()> {
 /// Registers each complete snapshot in storage that has no record. A snapshot's encryption key is stored beside it,
 /// sealed under the service's master key.
 pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
+    cetcd_store_admin::user::as_service_user(&global.data_dir(), || adopt_snapshots(global, adopt))
+}
+
+fn adopt_snapshots(global: &Global, adopt: &Adopt) -> Result<()> {
     let ui = &global.ui;
     cetcd_server::log::enable_omission_warnings();
     with_local_backups(global, adopt.config.as_deref(), async |backups, store| {

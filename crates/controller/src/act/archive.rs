@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use cetcd_archive::record;
-use cetcd_core::{Instance, Status, recorded::backup::Outline};
-use cetcd_store::{Result, kept_archive::KeptArchive};
+use cetcd_cluster::Target;
+use cetcd_core::{
+    Instance, Status,
+    recorded::backup::{Outline, Snapshot},
+};
+use cetcd_store::{Result, events, kept_archive::KeptArchive};
 
 use crate::{World, backups::source};
 
@@ -75,10 +79,40 @@ pub(super) async fn keep_or_discard(
     }
     if delete {
         record::update(store, &instance.id, |record| record.is_discarded = true).await?;
+    } else if store.get(&events::key_drops_key(&instance.id)).await?.is_some() {
+        record::update(store, &instance.id, |record| record.precedes_key_drop = true).await?;
     }
     if instance.spec.requests.deleting && instance.spec.hosting.kubernetes().is_none() {
         await_archiver(world, instance, MAX_POLLS).await?;
     }
     let (account, region) = (instance.account.clone(), instance.region.clone());
-    Ok((!delete).then(|| KeptArchive { account, region, outline: outline.clone() }))
+    let deleted_at = Some((world.clock.running_time(), world.clock.now()));
+    Ok((!delete).then(|| KeptArchive { account, region, outline: outline.clone(), deleted_at }))
+}
+
+/// Notes in the archive's record if the cluster had more than twice the keys of its `last` snapshot. The monitor has not
+/// yet seen keys that vanished just before the deletion, so this counts them at some earlier revisions.
+pub(super) async fn note_key_drop(
+    world: &World,
+    instance: &Instance,
+    member: Option<&Target>,
+    last: &Snapshot,
+) -> Result<()> {
+    let (Some(member), Some(contents), Some(keys)) = (member, &last.contents, last.live_keys) else { return Ok(()) };
+    // A key that has vanished leaves two entries in the history.
+    let may_have_dropped = contents.keys > keys.saturating_mul(3);
+    if !may_have_dropped || record::get(world.store.as_ref(), &instance.id).await?.is_none() {
+        return Ok(());
+    }
+
+    let steps = std::iter::successors(Some(1_i64), |step| step.checked_mul(2));
+    for revision in steps.map(|step| contents.revision - step).take_while(|revision| *revision > 1) {
+        // The revision was compacted.
+        let Ok(earlier) = world.reader.count_keys_at(member, revision).await else { break };
+        if earlier > keys.saturating_mul(2) {
+            record::update(world.store.as_ref(), &instance.id, |record| record.precedes_key_drop = true).await?;
+            break;
+        }
+    }
+    Ok(())
 }

@@ -71,5 +71,10 @@ async fn record_applied_password(world: &World, subject: &Subject<'_>) -> Result
     let generation = subject.instance.value.spec.cluster.auth.password_generation;
     let applied = Some(AppliedPassword { cluster_id, generation });
     status.root_password = applied;
+    let targets = subject.targets();
+    let positions = futures::future::join_all(targets.iter().map(|target| world.admin.status(target))).await;
+    // A follower may not know yet that the password's entry is committed.
+    let leader = positions.into_iter().flatten().find(|found| found.leader_id == Some(found.member_id));
+    status.root_password_index = Some(required(leader, "the leader's position")?.raft_index);
     write_status(world, subject, &status).await
 }

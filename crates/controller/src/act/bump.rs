@@ -61,6 +61,7 @@ pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinal: u32) ->
         initial_cluster: status.initial_cluster(id, |member| member.ordinal == ordinal),
         token: recovery_in_progress(subject)?.bump_token(id),
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
+        may_use_reserve: true,
     };
     let copy = world.backups.save_locally(&subject.target(ordinal)?).await?;
     let snapshot = PlainSnapshot { file: copy.file.clone(), version, raise_by: revision_bump(above, copy.revision) };

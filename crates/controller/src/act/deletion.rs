@@ -7,7 +7,7 @@ use cetcd_core::{
     observed::Process,
     recorded::{
         backup::{Origin, Snapshot},
-        deletion::{DeletionProgress, FailedAttempts, LastCopy},
+        deletion::{DataEnd, DeletionProgress, FailedAttempts, LastCopy},
     },
     report::reason::{Fact, Reason},
 };
@@ -17,11 +17,9 @@ use cetcd_rules::{
 };
 use cetcd_store::{
     Txn,
-    kept_data::KeptData,
     records::{self, Record},
 };
 use futures::future::{join_all, try_join_all};
-use jiff::Timestamp;
 
 use super::{Subject, hibernation, maintenance::snapshot_for_change, required, salvage, write_status};
 use crate::{Error, Result, World, backups::source::cluster_revision, error::require_committed, world::reading};
@@ -41,7 +39,7 @@ pub(crate) enum Saved {
     },
 }
 
-fn request<'a>(subject: &Subject<'a>) -> Result<&'a Deletion> {
+pub(super) fn request<'a>(subject: &Subject<'a>) -> Result<&'a Deletion> {
     required(subject.instance.value.spec.requests.deletion.as_deref(), "the request to delete the instance")
 }
 
@@ -85,6 +83,9 @@ pub(super) async fn save(world: &World, subject: &Subject<'_>) -> Result<Saved> 
         return save_stopped_member(world, subject).await;
     }
     let snapshot = snapshot_for_change(world, subject, Origin::BeforeDeletion).await?;
+    if instance.spec.meta.archive_days.is_some() {
+        super::archive::note_key_drop(world, instance, subject.targets().first(), &snapshot).await?;
+    }
     Ok(Saved::Snapshot(revision_of(&snapshot)?))
 }
 
@@ -197,7 +198,7 @@ pub(super) async fn keep_last_copy(world: &World, subject: &Subject<'_>) -> Resu
     let instance = &subject.instance.value;
     let mut progress = progress(subject)?;
     if let LastCopy::Chosen(ordinals) = progress.last_copy {
-        let label = name_prefix(world.clock.now());
+        let label = progress.label.clone().unwrap_or_else(|| name_prefix(world.clock.now()));
         for ordinal in &ordinals {
             match world.objects.as_ref().filter(|_| instance.spec.hosting.kubernetes().is_some()) {
                 Some(objects) => objects.quarantine_volume(*ordinal, &label).await?,
@@ -205,6 +206,7 @@ pub(super) async fn keep_last_copy(world: &World, subject: &Subject<'_>) -> Resu
             }
         }
         progress.last_copy = LastCopy::Kept(ordinals);
+        progress.label = Some(label);
         return write_status(world, subject, &status_with(subject, progress)).await;
     }
 
@@ -216,68 +218,12 @@ pub(super) async fn keep_last_copy(world: &World, subject: &Subject<'_>) -> Resu
     let examine = |ordinal| async move { (ordinal, world.members.examine_data_dir(&instance.id, ordinal).await.ok()) };
     let disks = join_all(with_data.map(|member| member.ordinal).map(examine)).await;
     progress.last_copy = choose_last_copy(&progress, cluster_id, &disks);
+    if let LastCopy::Chosen(ordinals) = &progress.last_copy
+        && let Some(&ordinal) = ordinals.first()
+    {
+        let data = world.members.read_stored_data(&instance.id, ordinal).await.ok();
+        progress.end = data.as_ref().map(DataEnd::from);
+        progress.label = Some(name_prefix(world.clock.now()));
+    }
     write_status(world, subject, &status_with(subject, progress)).await
-}
-
-/// The data that a deletion leaves behind, apart from the backups.
-#[derive(Default)]
-pub(super) struct Remains {
-    /// The record of the quarantined data, if any is kept.
-    pub kept: Option<KeptData>,
-    /// The note for the task. Empty if a snapshot has all the data, or the owner gave it up.
-    pub note: Reason,
-}
-
-/// Describes the remains of a deletion whose members are gone.
-pub(super) fn remains(subject: &Subject<'_>, expires_at: Timestamp) -> Remains {
-    let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let Some(request) = instance.spec.deletion_keeping_data() else { return Remains::default() };
-    let DeletionProgress { unsaved, last_copy, follows_restore, .. } = request.progress(status);
-
-    let quarantine = &subject.observed.quarantine;
-    let namespace = instance.spec.hosting.kubernetes().map(|on| &on.namespace);
-    let folder = namespace.unwrap_or(&quarantine.folder);
-    // A quarantine that cannot be listed may have data.
-    let may_have_copies = quarantine.names.as_ref().is_none_or(|names| !names.is_empty());
-    let (place, reason) = match last_copy {
-        LastCopy::Kept(ordinals) => {
-            let name = match ordinals[..] {
-                // The restore may have quarantined a member with more writes.
-                _ if follows_restore => None,
-                [ordinal] if namespace.is_some() => Some(instance.id.member_name(ordinal)),
-                [_] => quarantine.names.iter().flatten().max().cloned(),
-                _ => None,
-            };
-            let place = name.map_or_else(|| folder.clone(), |name| format!("{folder}/{name}"));
-            let later = ordinals.first().map(|&ordinal| Fact::FinalSnapshotLacksWrites { ordinal });
-            (place, if unsaved.is_empty() { later.into() } else { unsaved })
-        }
-        _ if status.quarantined.iter().any(|copy| copy.is_last_copy) => {
-            (folder.clone(), unsaved.and(Fact::EarlierQuarantineKept))
-        }
-        _ if follows_restore && (may_have_copies || !status.quarantined.is_empty()) => {
-            (folder.clone(), unsaved.and(Fact::ReplacedDataKept))
-        }
-        _ if unsaved.is_empty() => return Remains::default(),
-        _ => return Remains { kept: None, note: unsaved.and(Fact::DeletedWithoutData) },
-    };
-
-    let note = reason.clone().and(Fact::DeletedDataQuarantined { place: place.clone(), until: expires_at });
-    Remains { kept: Some(KeptData { instance: instance.clone(), place, reason, expires_at }), note }
-}
-
-/// Gives the snapshots that nobody asked for their expiry.
-pub(super) async fn limit_final_snapshots(world: &World, subject: &Subject<'_>, expires_at: Timestamp) -> Result<()> {
-    if request(subject).is_ok_and(|request| request.final_snapshot.is_some()) {
-        return Ok(());
-    }
-
-    let snapshots = records::snapshots(world.store.as_ref(), &subject.instance.value.id).await?;
-    for Record { value, revision } in snapshots {
-        if value.origin == Origin::BeforeDeletion && !value.adopted && value.expires_at.is_none() {
-            let txn = Txn::new().replace_snapshot(&Snapshot { expires_at: Some(expires_at), ..value }, revision);
-            require_committed(world.store.txn(txn).await?.succeeded, "a snapshot")?;
-        }
-    }
-    Ok(())
 }

@@ -112,6 +112,16 @@ async fn find_or_take_snapshot(world: &World, subject: &Subject<'_>, origin: Ori
             Record { value: Snapshot { bucket: bucket().await?, ..wanted }, revision }
         }
     };
+    take(world, subject, record).await
+}
+
+/// Records and takes a new snapshot, and verifies it in storage.
+pub(super) async fn take_and_read_back(world: &World, subject: &Subject<'_>, snapshot: Snapshot) -> Result<()> {
+    let taken = take(world, subject, Record { value: snapshot, revision: 0 }).await?;
+    Ok(world.backups.read_back(&taken).await?)
+}
+
+async fn take(world: &World, subject: &Subject<'_>, record: Record<Snapshot>) -> Result<Snapshot> {
     let cluster = ObservedCluster {
         instance: subject.instance,
         status: &subject.status.value,

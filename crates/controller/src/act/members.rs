@@ -20,6 +20,11 @@ pub(super) async fn add(world: &World, subject: &Subject<'_>, ordinal: u32) -> R
     let name = subject.instance.value.id.member_name(ordinal);
     let record = required(subject.status.value.member(ordinal), &name)?;
     let learner = record.run.version.has_learners();
+    if is_growing_after_recovery(subject) {
+        let serving = subject.observed.members.iter().filter_map(ObservedMember::serving);
+        let bytes = serving.map(|serving| serving.database_bytes).max().unwrap_or(0);
+        world.members.require_room_for_members(1, bytes).await?;
+    }
     if !learner && !record.adding {
         let mut status = subject.status.value.clone();
         for member in status.members.iter_mut().filter(|member| member.ordinal == ordinal) {
@@ -30,6 +35,15 @@ pub(super) async fn add(world: &World, subject: &Subject<'_>, ordinal: u32) -> R
     }
     world.admin.add_member(&subject.targets(), &record.peer_url(), learner).await?;
     Ok(())
+}
+
+/// Whether a forced recovery has left fewer members than the instance had. Its revision bump may have used the reserve.
+fn is_growing_after_recovery(subject: &Subject<'_>) -> bool {
+    let status = &subject.status.value;
+    let voters = subject.observed.membership.as_ref().map_or(0, Vec::len);
+    let is_open = status.is_recovery_requested(&subject.instance.value)
+        || voters + 1 < usize::from(subject.instance.value.spec.cluster.size);
+    status.recovered.is_some() && is_open
 }
 
 /// Promotes the learner, and records etcd's confirmation. The member list alone does not prove a promotion.
@@ -89,6 +103,9 @@ pub(super) async fn remove(world: &World, subject: &Subject<'_>, ordinal: u32, i
 /// Stops a member's process while its clients are paused.
 async fn stop_with_clients_paused(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;
+    if subject.observed.member(ordinal).is_some_and(|member| member.lacks_database) {
+        Box::pin(super::salvage::save_deleted_database(world, subject)).await?;
+    }
     let stop = async { Ok(world.members.stop(id, ordinal, Stop::Gracefully).await?) };
     endpoint::while_paused(world, subject, Disruption::MemberStop { ordinal }, stop).await
 }

@@ -317,7 +317,10 @@ pub(super) async fn fail(world: &World, subject: &Subject<'_>, reason: &Reason) 
         return discard_import(world, subject, reason.to_string()).await;
     }
     let restore = requested_restore(subject)?;
-    let txn = prepare_failure_txn(world, subject, restore, None, reason).await?;
+    let is_archive_recovery = restore.recovery.is_some() && restore.moment.is_some();
+    let way_out =
+        is_archive_recovery.then(|| Fact::RecoverWithoutArchive { id: subject.instance.value.id.to_string() });
+    let txn = prepare_failure_txn(world, subject, restore, None, &reason.clone().and(way_out)).await?;
     let txn = release_snapshot_hold(world, restore, txn, |_| {}).await?;
     require_committed(world.store.txn(txn).await?.succeeded, "the status")
 }
@@ -470,7 +473,7 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         };
         finished.record(&mut status.past_restores);
     }
-    let access_notes = Box::pin(restored_access::settle(world, subject, &serving, &mut status)).await?;
+    let access_notes = Box::pin(restored_access::settle(world, subject, &snapshot, &serving, &mut status)).await?;
     status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?)).and(watch_notes);
     let txn = Txn::new().replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));
     let txn = release_snapshot_hold(world, restore, txn, |snapshot| {

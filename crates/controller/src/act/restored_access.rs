@@ -3,12 +3,15 @@
 use cetcd_cluster::Target;
 use cetcd_core::{
     Status,
-    recorded::status::Restoring,
+    desired::instance::Restore,
+    effects::user_step::UserStep,
+    recorded::{backup::Snapshot, lineage::ancestry::Source, status::Restoring},
     report::reason::{Fact, Reason},
     security::users::UserTable,
 };
 use cetcd_rules::backups::replaced::{PasswordSources, plan_users};
 use cetcd_store::{Txn, kept_users, passwords::RootPasswords, records};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::{
     Subject, required,
@@ -17,13 +20,21 @@ use super::{
 use crate::{Result, World, error::require_committed};
 
 const RANDOM_PASSWORD_CHARS: usize = 32;
+/// etcd writes concurrent changes to its WAL together, and hashes their passwords on all cores.
+const MAX_CONCURRENT_USERS: usize = 16;
 /// Limits for a list of users in the status.
 const MAX_LISTED_USERS: usize = 200;
 const MAX_NAME_CHARS: usize = 100;
 
 /// Gives the cluster its users, and turns authentication on if its source had it on. `serving` are the members that
 /// serve it, and `next` is the status that finishes the restore. Returns what the owner has to know.
-pub(super) async fn settle(world: &World, subject: &Subject<'_>, serving: &[u32], next: &mut Status) -> Result<Reason> {
+pub(super) async fn settle(
+    world: &World,
+    subject: &Subject<'_>,
+    snapshot: &Snapshot,
+    serving: &[u32],
+    next: &mut Status,
+) -> Result<Reason> {
     let instance = &subject.instance.value;
     let (restore, begun) = (requested_restore(subject)?, restore_in_progress(subject)?);
     let targets: Vec<Target> = serving.iter().map(|ordinal| subject.target(*ordinal)).collect::<Result<_>>()?;
@@ -31,6 +42,13 @@ pub(super) async fn settle(world: &World, subject: &Subject<'_>, serving: &[u32]
     let mut notes = if begun.replaced.has_saved_users && !restore.restores_users {
         keep_users(world, subject, serving, &targets, next).await?
     } else {
+        // Setting the password again would undo a later change with etcdctl.
+        if follows_applied_password(next, snapshot, restore)
+            && world.admin.auth_enabled(&targets).await?
+            && let (Some(applied), Some(cluster_id)) = (&mut next.root_password, next.cluster_id)
+        {
+            applied.cluster_id = cluster_id;
+        }
         list_users(world, &targets).await.into()
     };
 
@@ -44,6 +62,20 @@ pub(super) async fn settle(world: &World, subject: &Subject<'_>, serving: &[u32]
         next.auth_seen_after = Some(restore.id.clone());
     }
     Ok(notes)
+}
+
+/// Whether the restored data is from after the last password that cetcd gave root.
+fn follows_applied_password(status: &Status, snapshot: &Snapshot, restore: &Restore) -> bool {
+    let cluster_id = snapshot.contents.as_ref().map(|contents| contents.cluster_id);
+    let is_same_cluster = status.root_password.is_some_and(|applied| Some(applied.cluster_id) == cluster_id);
+    let source = Source::from_snapshot(snapshot, restore.moment.as_deref());
+    is_same_cluster && source.zip(status.root_password_index).is_some_and(|(source, index)| source.index >= index)
+}
+
+/// Whether root had another password than this one, as after a change with etcdctl.
+fn is_former_root_password(password: &str, users: &UserTable) -> bool {
+    let hash = users.users.get("root").and_then(|root| root.password.as_ref());
+    hash.is_some_and(|hash| bcrypt::verify(password, &hash.0).is_ok_and(|matches| !matches))
 }
 
 fn had_auth(subject: &Subject<'_>, begun: &Restoring) -> bool {
@@ -83,20 +115,26 @@ async fn keep_users(
     let restored = read_restored_users(world, subject, serving).await?;
     let stored = records::root_passwords(store, &world.sealer, &instance.id).await?.value;
     let takes_hashes = next.members.iter().all(|member| (member.run.version.major, member.run.version.minor) >= (3, 5));
+    let root = last_root_password(subject, &stored);
+    // Without client certificates, cetcd could not log in after it had given root a random password.
+    let gives_up_root = !takes_hashes
+        && instance.spec.cluster.security.client_cert_auth
+        && root.is_some_and(|password| is_former_root_password(password, &kept));
     let plan = {
         let random = || world.entropy.lowercase_alphanumeric(RANDOM_PASSWORD_CHARS);
-        let root = last_root_password(subject, &stored);
+        let root = root.filter(|_| !gives_up_root);
         plan_users(&restored, &kept, &PasswordSources { takes_hashes, root, random: &random })
     };
-    for step in &plan.steps {
-        world.admin.apply_user_step(targets, step).await?;
+    for stage in plan.stages() {
+        let sequences: Vec<_> = stage.into_iter().map(|steps| apply_in_order(world, targets, steps).boxed()).collect();
+        stream::iter(sequences).buffer_unordered(MAX_CONCURRENT_USERS).try_collect::<()>().await?;
     }
 
     // Root has its former password again, so cetcd must not reset one that was changed with etcdctl.
     let replaced_cluster = restore_in_progress(subject)?.replaced.cluster_id;
     if let (Some(applied), Some(cluster_id)) = (&mut next.root_password, next.cluster_id)
         && Some(applied.cluster_id) == replaced_cluster
-        && takes_hashes
+        && (takes_hashes || gives_up_root)
         && kept.auth_enabled
     {
         applied.cluster_id = cluster_id;
@@ -107,6 +145,13 @@ async fn keep_users(
     let lost = (!lost.is_empty()).then(|| Fact::PasswordsNotKept { names: list(lost), id: id() });
     let turned_on = (restored.auth_enabled && !kept.auth_enabled).then(|| Fact::AuthOnAsInBackup { id: id() });
     Ok(Reason::from(lost).and(turned_on))
+}
+
+async fn apply_in_order(world: &World, targets: &[Target], steps: &[UserStep]) -> Result<()> {
+    for step in steps {
+        world.admin.apply_user_step(targets, step).await?;
+    }
+    Ok(())
 }
 
 /// Reads the users from the files of the first member that can, because etcd returns no hashes.

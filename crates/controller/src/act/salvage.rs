@@ -3,7 +3,7 @@
 use cetcd_backup_storage::StoppedMember;
 use cetcd_core::{
     Event,
-    recorded::backup::{Origin, Snapshot},
+    recorded::backup::{Origin, Snapshot, bucket_for_requests, snapshot::MAX_ATTEMPTS},
     report::{event::EventKind, reason::Fact},
 };
 use cetcd_store::records;
@@ -18,6 +18,27 @@ pub(super) async fn run(world: &World, subject: &Subject<'_>, ordinal: u32) -> R
     let name = format!("salvaged-{}-{}", now.strftime("%Y%m%d-%H%M%S"), world.entropy.lowercase_alphanumeric(6));
     // The snapshot may be the only copy of the data, so it is marked as manual to keep retention from removing it.
     store_database(world, subject, ordinal, name, Origin::Manual).await
+}
+
+/// Takes a snapshot before a planned stop of a member whose database file was deleted. Fails if that is not possible,
+/// unless another member has the data.
+pub(super) async fn save_deleted_database(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let (instance, now) = (&subject.instance.value, world.clock.now());
+    let policies = records::policies(world.store.as_ref(), &instance.id).await?;
+    let policies: Vec<_> = policies.into_iter().map(|record| record.value).collect();
+
+    let name = format!("before-restart-{}-{}", now.strftime("%Y%m%d-%H%M%S"), world.entropy.lowercase_alphanumeric(6));
+    let object = Snapshot::generate_object_id(world.entropy.as_ref());
+    let snapshot = Snapshot {
+        bucket: bucket_for_requests(instance, &policies),
+        // The reconciler repeats this, so the backup controller must not.
+        attempts: MAX_ATTEMPTS - 1,
+        ..Snapshot::new_pending(instance, name, Origin::BeforeDrain, now, object)
+    };
+    let taken = super::maintenance::take_and_read_back(world, subject, snapshot).await;
+    let is_held_elsewhere =
+        subject.observed.members.iter().any(|member| member.serves_reads() && !member.lacks_database);
+    taken.or_else(|error| if is_held_elsewhere { Ok(()) } else { Err(error) })
 }
 
 /// Like [`run`], with the snapshot's name and origin.

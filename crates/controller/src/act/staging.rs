@@ -153,6 +153,7 @@ async fn build_member_data(
     let initial_cluster = status.initial_cluster(&instance.id, |_| true);
     let new_data = |ordinal: &u32| {
         Ok(NewData {
+            may_use_reserve: false,
             ordinal: *ordinal,
             peer_url: required(status.member(*ordinal), &instance.id.member_name(*ordinal))?.peer_url(),
             initial_cluster: initial_cluster.clone(),

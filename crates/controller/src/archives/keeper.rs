@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_archive::{
     Catalog, VerificationResults,
-    plan::{self, Chore, ExecutorState, Inputs, Rebuilds, Step, UpkeepOutcome},
+    plan::{self, Chore, ExecutorState, Inputs, Step, UpkeepOutcome},
     record::{self, ArchiveRecord, Current, Place, TimelineStart},
 };
 use cetcd_backup_storage::{Backups, Source};
@@ -13,11 +13,12 @@ use cetcd_core::{
     recorded::backup::{Outline, bucket_for_requests, timeline},
 };
 use cetcd_driver::{NextRun, Task};
-use cetcd_store::{Txn, kept_archive, migrate, records};
+use cetcd_store::{Txn, kept_archive, kept_data, migrate, records, remains};
 use tokio::time::Instant;
 
 use super::{
-    Archives, Dependencies, POLL_INTERVAL, lock, spot_checks::SpotChecks, unavailable, wakes::Wake, watched_voters,
+    Archives, Dependencies, POLL_INTERVAL, lock, quota_guard::until_quota_is_near, spot_checks::SpotChecks,
+    unavailable, wakes::Wake, watched_voters,
 };
 use crate::{Error, Result, backups::source};
 
@@ -127,6 +128,7 @@ impl ArchiveMaintainer {
                 Step::Enable { days, max_mib } => {
                     let change = |record: &mut ArchiveRecord| {
                         (record.retention_days, record.max_mib, record.is_discarded) = (days, max_mib, false);
+                        record.squeezed_to = None;
                     };
                     self.archives.update_record(&self.id, &change).await?;
                     self.memory.record_settings_changed(seen.record.retention_days, days, self.uptime());
@@ -174,20 +176,6 @@ impl ArchiveMaintainer {
         Ok(())
     }
 
-    fn collect_rebuilds(&self) -> Rebuilds {
-        let (view, id) = (&self.archives.parts.view, &self.id);
-        let with_status = |instance: Arc<Instance>| {
-            let status = view.status(&instance.id).unwrap_or_default();
-            (instance, status)
-        };
-        let restoring = view.instances_where(|instance| plan::restores_from_archive_of(instance, id));
-        Rebuilds {
-            own: view.instance(id).map(|found| found.value).zip(view.status(id)),
-            snapshots: view.snapshots_of(id),
-            restores: restoring.into_iter().map(with_status).collect(),
-        }
-    }
-
     fn decide(&mut self, seen: &StepRecords) -> Step {
         let StepRecords { instance, status, record, incarnation, place } = seen;
         self.memory.begin_step(record, self.uptime());
@@ -197,7 +185,7 @@ impl ArchiveMaintainer {
         if plan::is_retention_clock_running(&inputs) {
             self.aged += elapsed.min(MAX_COUNTED_STEP_TIME);
         }
-        plan::next_step(&inputs, || self.collect_rebuilds())
+        plan::next_step(&inputs, || self.archives.rebuilds(&self.id))
     }
 
     /// Advances the retention clock, and uses it to record the ages of the objects in `catalog`. Returns the updated
@@ -221,9 +209,9 @@ impl ArchiveMaintainer {
         let mut txn = Txn::new().delete(record::key(id));
         if store.get(&kept).await?.is_some() {
             txn = txn.delete(kept);
-            if records::snapshots(store, id).await?.is_empty() {
+            if records::snapshots(store, id).await?.is_empty() && store.get(&kept_data::key(id)).await?.is_none() {
                 backups.remove_backup_key(id).await?;
-                txn = txn.delete(records::backup_key_key(id)).delete(cetcd_store::ancestry::key(id));
+                txn = remains::forget(txn, id);
             }
         }
         store.txn(txn).await?;
@@ -311,8 +299,23 @@ impl ArchiveMaintainer {
         // A lifecycle rule that removed a base may have removed the stored key too.
         backups.prepare_archive(id, record.locations.first().and_then(|place| place.bucket.as_deref())).await?;
         let began = self.uptime();
-        let taken = backups.take_base(&archive, &current.timeline, &instance, &source, record.lineage()).await;
-        self.memory.record_base_transfer(&record, taken.is_err(), began, self.uptime());
+        // Without a base, no later write could be restored.
+        let may_give_way = record.open_span().is_some() && instance.spec.hosting.is_hosted();
+        let quota = status.members.iter().map(|member| member.run.quota_bytes).min().filter(|_| may_give_way);
+        let taken = tokio::select! {
+            taken = backups.take_base(&archive, &current.timeline, &instance, &source, record.lineage()) => Some(taken),
+            () = until_quota_is_near(world, &source, quota) => None,
+        };
+        self.memory.record_base_transfer(
+            &record,
+            taken.as_ref().is_none_or(std::result::Result::is_err),
+            began,
+            self.uptime(),
+        );
+        let Some(taken) = taken else {
+            tracing::info!(instance = %id, "postponed a base of the archive, because the database would have reached its quota meanwhile");
+            return Ok(());
+        };
         let taken = taken.map_err(Error::from);
         self.base_error = taken.as_ref().err().map(ToString::to_string);
         let (base, logged) = (taken?, &record.shipped.logged);

@@ -95,9 +95,23 @@ impl ArchiveTests {
     }
 
     /// Whether a temporary member with the instance's data and its replayed log would exceed a limit that members share.
-    async fn lacks_memory(&self, instance: &Instance, software: &dyn Software, database_bytes: u64) -> Result<bool> {
+    /// Fails if the replay up to `index` would not start from the newest base, because only that log was measured.
+    async fn lacks_memory(
+        &self,
+        instance: &Instance,
+        software: &dyn Software,
+        database_bytes: u64,
+        index: Option<u64>,
+    ) -> Result<bool> {
         let stored = record::get(self.world.store.as_ref(), &instance.id).await?;
-        let archive = stored.map_or_default(|found| found.value);
+        let mut archive = stored.map_or_default(|found| found.value);
+        // The store lacks the archivers' newest reports, and with them the size of the log.
+        if let Some(cached) = self.world.archive.as_ref().and_then(|archives| archives.cached_record(instance)) {
+            archive.shipped = cached.shipped;
+        }
+        if archive.scan.base.as_ref().zip(index).is_some_and(|((base, _), index)| base.index > index) {
+            return Err(unavailable("a base was taken after the cluster was sampled"));
+        }
 
         let snapshots = self.view.snapshots_of(&instance.id);
         let newest = snapshots.iter().filter(|one| one.is_stored()).max_by_key(|one| one.sort_key());
@@ -162,7 +176,7 @@ impl ArchiveTests {
         let Some(base) = record.unchecked_bases.first() else { return Ok(()) };
         let is_current = record.current.as_ref().is_some_and(|current| current.timeline == base.0);
         let (world, software) = (&self.world, self.software_of(instance)?);
-        if self.lacks_memory(instance, software.as_ref(), 0).await? {
+        if self.lacks_memory(instance, software.as_ref(), 0, None).await? {
             return Err(unavailable("it would not fit into the memory limit"));
         }
         let slot = world.slots.try_acquire_restore_test_slot(&instance.id);
@@ -198,7 +212,9 @@ impl ArchiveTests {
         drop(sampling);
         let moment = self.await_upload(&instance.id, &sample).await?;
         let (mut slot, started) = (take_slot()?, Instant::now());
-        if !sample.is_disputed && self.lacks_memory(instance, software.as_ref(), sample.database_bytes).await? {
+        if !sample.is_disputed
+            && self.lacks_memory(instance, software.as_ref(), sample.database_bytes, Some(moment.index)).await?
+        {
             return tokio::select! {
                 read = self.read_back(&instance.id) => read.map(|()| Checked::ReadBack),
                 () = slot.wait_until_preempted() => Err(unavailable("it was interrupted for other work")),

@@ -42,7 +42,15 @@ impl Tasks {
 
 impl Archives {
     /// Runs two tasks for each archive until `end`, so that a slow base or merge never delays an archiver's restart.
+    /// One more task frees space on a full disk.
     pub async fn run_leader_tasks(self: Arc<Self>, end: CancellationToken) {
+        let own = Arc::clone(&self);
+        let relief =
+            cetcd_driver::Driver::new("archive pressure", move || super::pressure::PressureRelief(Arc::clone(&own)));
+        tokio::join!(relief.on_stop(OnStop::Cancel).run(end.clone()), self.run_tasks_of_archives(end));
+    }
+
+    async fn run_tasks_of_archives(self: Arc<Self>, end: CancellationToken) {
         let mut tasks = Tasks::default();
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         let mut changes = self.parts.view.subscribe_to_changes();

@@ -5,9 +5,10 @@ use cetcd_core::{
     Instance, InstanceId, Status,
     recorded::{
         backup::{Origin, Snapshot},
+        deletion::UnsavedData,
         lineage::{
             Branch, ForkReason,
-            ancestry::{Decision, Kept, LastLoss, Source},
+            ancestry::{Ancestry, Decision, Kept, LastLoss, Source},
         },
     },
 };
@@ -63,10 +64,23 @@ pub(crate) async fn add_restore_decision(
 }
 
 /// Adds a write to `txn` that saves the data loss reported by `status` in the ancestry, because `txn` deletes that
-/// status.
-pub(crate) async fn add_last_loss(store: &dyn Store, instance: &Instance, status: &Status, txn: Txn) -> Result<Txn> {
+/// status. It also saves the record of the `unsaved` data.
+pub(crate) async fn add_last_losses(
+    store: &dyn Store,
+    instance: &Instance,
+    status: &Status,
+    unsaved: Option<UnsavedData>,
+    txn: Txn,
+) -> Result<Txn> {
     let fallen = status.branch().filter(|branch| branch.loss.is_some() && !status.history.is_accepted(instance));
-    let Some(Branch { id, loss, .. }) = fallen else { return Ok(txn) };
-    let last = LastLoss { branch: id, loss, fall: status.history.fall.clone() };
-    ancestry::add_update_to_txn(store, &instance.id, txn, |known| known.last_loss = Some(last)).await
+    let last = fallen.map(|Branch { id, loss, .. }| LastLoss { branch: id, loss, fall: status.history.fall.clone() });
+    if last.is_none() && unsaved.is_none() {
+        return Ok(txn);
+    }
+
+    let add = |known: &mut Ancestry| {
+        known.last_loss = last.or(known.last_loss.take());
+        known.unsaved = unsaved.or(known.unsaved.take());
+    };
+    ancestry::add_update_to_txn(store, &instance.id, txn, add).await
 }

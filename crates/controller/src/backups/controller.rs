@@ -86,6 +86,8 @@ struct Records {
     ancestry: Ancestry,
     policies: Vec<Record<Policy>>,
     snapshots: Vec<Record<Snapshot>>,
+    /// Whether the instance was deleted and has left an archive.
+    has_kept_archive: bool,
 }
 
 impl Records {
@@ -155,11 +157,12 @@ impl BackupController {
         }
         let now = self.world.clock.now();
         let next = self.plan_next_step(&seen, now);
-        if !matches!(next, Next::Collect { .. } | Next::Delete { .. }) {
+        if !matches!(next, Next::Collect { .. } | Next::Expire { .. } | Next::Delete { .. }) {
             self.intact = None;
         }
         // Retention must not count a snapshot that has vanished since the last check.
-        let is_due = matches!(next, Next::Collect { .. }) || self.next_storage_check_at(&seen, now) <= now;
+        let is_due =
+            matches!(next, Next::Collect { .. } | Next::Expire { .. }) || self.next_storage_check_at(&seen, now) <= now;
         if (is_due && self.check_stored_snapshots(&seen).await?) || self.search_if_due(&seen, now).await? {
             return Ok(BackupOutcome::Acted);
         }
@@ -182,7 +185,12 @@ impl BackupController {
             Next::Delete { name } => self.remove_snapshot(&seen, &name).await?,
             Next::Collect { name } => self.mark_for_deletion(&seen, &name).await?,
             Next::Expire { name } => self.mark_expired(&seen, &name).await?,
-            Next::RecordKeyDrop { name } => self.record_key_drop(&seen, &name).await?,
+            Next::RecordRunningExpiry { name, until } => {
+                self.edit_snapshot(&seen, &name, |snapshot| snapshot.running_expiry = Some(until)).await?
+            }
+            Next::RecordKeyDrop { name } => {
+                self.edit_snapshot(&seen, &name, |snapshot| snapshot.precedes_key_drop = true).await?
+            }
             Next::Begin { policy, slot, name } => self.record_scheduled_snapshot(&seen, &policy, slot, name).await?,
             Next::Take { name } => self.take_snapshot(&seen, &name).await?,
             Next::RestoreTest { name } => self.test_restore(&seen, &name).await?,
@@ -229,6 +237,9 @@ impl BackupController {
             policies: &policies,
             snapshots: &snapshots,
             before_change,
+            has_kept_archive: seen.has_kept_archive,
+            running_time: self.world.clock.running_time(),
+            final_retention: self.world.policies.quarantine_retention,
         };
         plan::next_step(&observation, now)
     }
@@ -239,7 +250,9 @@ impl BackupController {
         let snapshots = records::snapshots(store, id).await?;
         let instance: Option<Record<Instance>> = records::get(store, &records::instance_key(id)).await?;
         let status: Option<Record<Status>> = records::get(store, &records::status_key(id)).await?;
+        let has_kept_archive = instance.is_none() && store.get(&cetcd_store::kept_archive::key(id)).await?.is_some();
         Ok(Records {
+            has_kept_archive,
             instance,
             status: status.map_or_default(|record| record.value),
             ancestry: cetcd_store::ancestry::get(store, id).await?,
@@ -266,16 +279,27 @@ impl BackupController {
         self.commit_snapshot_change(txn, name).await
     }
 
-    async fn mark_expired(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
-        let snapshot = snapshot_by_name(seen, name)?;
-        let marked = Snapshot { deleting: true, ..snapshot.value.clone() };
-        self.commit_snapshot_change(Txn::new().replace_snapshot(&marked, snapshot.revision), name).await
+    /// Marks an expired snapshot for deletion, once the newer one that replaces it has been read back.
+    async fn mark_expired(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let expired = &snapshot_by_name(seen, name)?.value;
+        let good = seen.snapshots.iter().map(|record| &record.value).filter(|one| one.is_good() && expired.is_good());
+        let successor = good.max_by_key(|one| one.sort_key()).filter(|one| one.name != name);
+        if let Some(successor) = successor.filter(|one| self.intact.as_ref() != Some(&one.object)) {
+            let is_intact = self.verify_snapshot(successor).await;
+            return Ok(if is_intact { BackupOutcome::Acted } else { BackupOutcome::Failed });
+        }
+        self.edit_snapshot(seen, name, |snapshot| snapshot.deleting = true).await
     }
 
-    async fn record_key_drop(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
-        let snapshot = snapshot_by_name(seen, name)?;
-        let marked = Snapshot { precedes_key_drop: true, ..snapshot.value.clone() };
-        self.commit_snapshot_change(Txn::new().replace_snapshot(&marked, snapshot.revision), name).await
+    async fn edit_snapshot(
+        &self,
+        seen: &Records,
+        name: &str,
+        edit: impl FnOnce(&mut Snapshot),
+    ) -> Result<BackupOutcome> {
+        let Record { value: mut snapshot, revision } = snapshot_by_name(seen, name)?.clone();
+        edit(&mut snapshot);
+        self.commit_snapshot_change(Txn::new().replace_snapshot(&snapshot, revision), name).await
     }
 
     async fn remove_snapshot(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
@@ -283,7 +307,7 @@ impl BackupController {
         let _slot = self.world.slots.acquire_snapshot_slot(&self.id).await;
         let last = seen.instance.is_none()
             && seen.snapshots.len() == 1
-            && self.world.store.get(&cetcd_store::kept_archive::key(&self.id)).await?.is_none();
+            && !cetcd_store::remains::has_other_than_snapshots(self.world.store.as_ref(), &self.id).await?;
         let in_storage = !snapshot.value.record_only;
         let mut removed = if in_storage { self.world.backups.remove(&snapshot.value).await } else { Ok(()) };
         if last && in_storage && removed.is_ok() {
@@ -297,7 +321,7 @@ impl BackupController {
             .remove(records::snapshot_key(&self.id, name), snapshot.revision)
             .delete(records::snapshot_password_key(&self.id, name));
         if last {
-            txn = txn.delete(records::backup_key_key(&self.id)).delete(cetcd_store::ancestry::key(&self.id));
+            txn = cetcd_store::remains::forget(txn, &self.id);
         }
         let task = updated_task(&self.world, &snapshot.value).await?;
         if let Some((task, revision)) = &task {
@@ -550,7 +574,7 @@ impl BackupController {
 
 fn preempts_restore_test(next: &Next, seen: &Records) -> bool {
     match next {
-        Next::Delete { .. } | Next::Expire { .. } | Next::Wait { .. } => true,
+        Next::Delete { .. } | Next::Expire { .. } | Next::RecordRunningExpiry { .. } | Next::Wait { .. } => true,
         Next::Take { name } => snapshot_by_name(seen, name).is_ok_and(|record| record.value.policy().is_none()),
         Next::Begin { .. } | Next::Collect { .. } | Next::RecordKeyDrop { .. } | Next::RestoreTest { .. } => false,
     }

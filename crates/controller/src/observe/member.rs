@@ -114,6 +114,7 @@ pub(super) async fn observe(
         file_limit: view.as_ref().and_then(|view| view.file_limit),
         bad_data: crash.bad_data,
         unexplained_crash: crash.unexplained,
+        lacks_database: view.as_ref().is_some_and(|view| view.lacks_database),
         liveness: view.as_ref().and_then(|view| view.liveness),
         oom_kill: view.as_ref().and_then(|view| view.oom_kill),
         held_memory_limit: view.as_ref().and_then(|view| view.held_memory_limit),

@@ -3,6 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::running_time::RunningTime;
+
 /// A source of the current time: the system's clock in production, and a simulated one in the simulation.
 pub trait Clock: Send + Sync + 'static {
     /// The current time, UTC.
@@ -12,6 +14,11 @@ pub trait Clock: Send + Sync + 'static {
     /// available.
     fn boot(&self) -> Option<Boot> {
         None
+    }
+
+    /// The time for which the service has run. It stands still for a clock that does not count it, so no data expires.
+    fn running_time(&self) -> RunningTime {
+        RunningTime::default()
     }
 }
 

@@ -21,6 +21,9 @@ pub enum ParseError {
     /// A window without a duration.
     #[error("{0:?} starts and ends at the same time. Use a window such as 02:00-05:00")]
     EmptyWindow(String),
+    /// Not a time of day.
+    #[error("{0:?} is not a time of day such as 02:30, or 02:30 Asia/Shanghai")]
+    TimeOfDay(String),
     /// Not in this machine's time zone database.
     #[error("{0:?} is not a time zone such as UTC or Asia/Shanghai")]
     TimeZone(String),

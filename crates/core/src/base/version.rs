@@ -53,6 +53,11 @@ impl EtcdVersion {
         matches!((self.major, self.minor, self.patch), (3, 4, _) | (3, 5, ..31) | (3, 6, ..12))
     }
 
+    /// Whether the restore tool of etcd's own release can raise the revision.
+    pub fn can_bump_revision(&self) -> bool {
+        (self.minor == 4 && self.patch >= 27) || (self.minor == 5 && self.patch >= 10) || self.at_least(3, 6)
+    }
+
     /// Whether a member can be added as a learner (etcd 3.4 and later).
     pub fn has_learners(&self) -> bool {
         self.at_least(3, 4)

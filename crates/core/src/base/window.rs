@@ -28,12 +28,7 @@ impl Window {
         if from == to {
             return Err(ParseError::EmptyWindow(text.to_owned()));
         }
-        let zone = if zone == "UTC" {
-            TimeZone::UTC
-        } else {
-            TimeZone::get(zone).map_err(|_| ParseError::TimeZone(zone.to_owned()))?
-        };
-        Ok(Self { from, to, zone })
+        Ok(Self { from, to, zone: parse_zone(zone)? })
     }
 
     /// Whether the window contains the moment. Its start is included, and its end is not.
@@ -92,7 +87,14 @@ impl OwnWindow {
     }
 }
 
-fn parse_time_of_day(text: &str) -> Option<Time> {
+pub(super) fn parse_zone(name: &str) -> Result<TimeZone, ParseError> {
+    if name == "UTC" {
+        return Ok(TimeZone::UTC);
+    }
+    TimeZone::get(name).map_err(|_| ParseError::TimeZone(name.to_owned()))
+}
+
+pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
     let (hour, minute) = text.trim().split_once(':')?;
     Time::new(i8::from_str(hour).ok()?, i8::from_str(minute).ok()?, 0, 0).ok()
 }

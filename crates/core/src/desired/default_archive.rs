@@ -85,6 +85,11 @@ impl Meta {
         }
     }
 
+    /// Whether the archive is on with a size limit, and the owner has chosen neither.
+    pub fn has_default_archive_limit(&self) -> bool {
+        self.is_archive_unrequested && self.archive_days.is_some() && self.archive_max_mib.is_some()
+    }
+
     /// Why the archive is off, unless that was the owner's choice.
     pub fn archive_off_because(&self) -> Option<Obstacle> {
         self.archive_obstacle.filter(|_| self.archive_days.is_none())

@@ -219,8 +219,11 @@ impl Owner {
 
     /// The first owned field that a change of a backup policy alters. `after` is `None` if the policy is deleted.
     pub fn policy_field_changed(&self, before: &Policy, after: Option<&Policy>) -> Option<Field> {
-        let differs =
-            |field: &Field| field.value_in_policy(before) != after.and_then(|after| field.value_in_policy(after));
+        let differs = |field: &Field| {
+            field.value_in_policy(before) != after.and_then(|after| field.value_in_policy(after))
+                || (*field == Field::BackupInterval
+                    && after.is_some_and(|after| after.time_of_day != before.time_of_day))
+        };
         self.fields.iter().copied().find(differs).filter(|_| before.name == DEFAULT_POLICY)
     }
 }

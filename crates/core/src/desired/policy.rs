@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     InstanceId,
+    base::time_of_day::{DailySchedule, TimeOfDay},
     desired::instance::{BackupSettings, Spec},
 };
 
@@ -13,6 +14,8 @@ const DEFAULT_DAILY_SNAPSHOTS: u32 = 7;
 
 /// The first runs of policies that were created together are spread over at most this many seconds.
 const SPREAD_SECONDS: u64 = 3600;
+
+const DAY_SECONDS: i64 = 24 * 3600;
 
 /// The shortest time that a run may be late. A quarter of the interval applies if that is longer.
 const MIN_GRACE_SECONDS: i64 = 300;
@@ -24,6 +27,9 @@ pub struct Policy {
     pub name: String,
     /// Its interval, retention count, user and bucket.
     pub settings: BackupSettings,
+    /// The time at which it runs, if its interval is a number of whole days.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_of_day: Option<TimeOfDay>,
     /// The origin of its schedule. If absent, the instance's creation is used.
     #[serde(default)]
     pub created_at: Option<Timestamp>,
@@ -67,6 +73,7 @@ impl Policy {
             thins: name == DEFAULT_POLICY,
             name,
             settings,
+            time_of_day: None,
             created_at: Some(now),
             last_slot: None,
             tiers: Tiers::default(),
@@ -101,10 +108,33 @@ impl Policy {
         self.interval().saturating_add((self.interval() / 4).max(MIN_GRACE_SECONDS))
     }
 
-    /// The first slot. Each policy of each instance has its own offset within the interval, up to an hour, so that
+    /// Whether its interval allows a time of day.
+    pub fn runs_in_whole_days(&self) -> bool {
+        self.interval() % DAY_SECONDS == 0
+    }
+
+    /// Replaces the time of day. The next run is at the first such time from `now` on, or without one an interval after the
+    /// last run.
+    pub fn set_time_of_day(&mut self, instance: &InstanceId, time: Option<TimeOfDay>, now: Timestamp) {
+        if time == self.time_of_day {
+            return;
+        }
+        self.time_of_day = time;
+        let last = self.last_slot.filter(|_| self.time_of_day.is_none());
+        self.created_at = Some(last.map_or(now, |last| add_seconds(last, -self.jitter(instance))));
+    }
+
+    /// Without its time zone, a machine runs the policy at its interval only.
+    fn daily_schedule(&self, born: Timestamp) -> Option<DailySchedule> {
+        let time = self.time_of_day.as_ref().filter(|_| self.runs_in_whole_days())?;
+        time.every(self.interval() / DAY_SECONDS, self.created_at.unwrap_or(born))
+    }
+
+    /// The first slot. Without a time of day, each policy of each instance has its own offset within the interval, up to an hour, so that
     /// instances created together are not backed up together. `born` is the instance's creation.
     pub fn first_slot(&self, instance: &InstanceId, born: Timestamp) -> Timestamp {
-        add_seconds(self.created_at.unwrap_or(born), self.jitter(instance))
+        let spread = || add_seconds(self.created_at.unwrap_or(born), self.jitter(instance));
+        self.daily_schedule(born).map_or_else(spread, |schedule| schedule.slot(0))
     }
 
     /// Replaces the settings. A new interval counts from the last run. If it counted from the original start of the
@@ -129,13 +159,18 @@ impl Policy {
 
     /// The latest slot up to `now`, or `None` before the first.
     pub fn latest_slot(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        // A creation in the future means that the clock was ahead. The slots then extend backwards from it.
+        let made_ahead = self.created_at.unwrap_or(born) > now;
+        if let Some(schedule) = self.daily_schedule(born) {
+            let number = schedule.latest(now);
+            return (number >= 0 || made_ahead).then(|| schedule.slot(number));
+        }
+
         let first = self.first_slot(instance, born);
         // Round the elapsed seconds down, so that the result is never later than `now`. `due_slot` takes a run that is
         // recorded for a future time as a sign of a wrong clock, and would start another backup.
         let is_partial = now.subsec_nanosecond() < first.subsec_nanosecond();
         let passed = now.as_second() - first.as_second() - i64::from(is_partial);
-        // A creation in the future means that the clock was ahead. The slots then extend backwards from it.
-        let made_ahead = self.created_at.unwrap_or(born) > now;
         (passed >= 0 || made_ahead).then(|| add_seconds(first, passed.div_euclid(self.interval()) * self.interval()))
     }
 
@@ -149,6 +184,7 @@ impl Policy {
     /// The first slot after `now`.
     pub fn next_slot(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Timestamp {
         match self.latest_slot(instance, born, now) {
+            Some(_) if let Some(schedule) = self.daily_schedule(born) => schedule.slot(schedule.latest(now) + 1),
             Some(slot) => add_seconds(slot, self.interval()),
             None => self.first_slot(instance, born),
         }
@@ -167,6 +203,25 @@ pub const DEFAULT_POLICY: &str = "default-backup-policy";
 mod tests {
     use super::*;
     use crate::{recorded::backup::testing::policy, testing::at};
+
+    #[test]
+    fn missed_daily_slots_run_once() {
+        let (instance, born) = (id("etcd-abcd1234"), Timestamp::UNIX_EPOCH);
+        let hour = |hours: i64| add_seconds(born, hours * 3600);
+        let mut nightly = policy("nightly", 24 * 3600, 3);
+        nightly.set_time_of_day(&instance, TimeOfDay::parse("02:00").ok(), hour(12));
+        assert_eq!(
+            (nightly.due_slot(&instance, born, hour(25)), nightly.next_slot(&instance, born, hour(25))),
+            (None, hour(26))
+        );
+
+        nightly.last_slot = nightly.due_slot(&instance, born, hour(110));
+        assert_eq!(nightly.last_slot, Some(hour(98)));
+        assert_eq!(
+            (nightly.due_slot(&instance, born, hour(111)), nightly.next_slot(&instance, born, hour(111))),
+            (None, hour(122))
+        );
+    }
 
     fn id(text: &str) -> InstanceId {
         InstanceId::parse(text).expect("well formed")

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::security::users::{Bcrypt, StoredPermission};
+use crate::security::users::{Bcrypt, ROOT, StoredPermission};
 
 /// One change of a cluster's users or roles. Each can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,22 @@ pub enum UserStep {
     SetRoles { name: String, roles: Vec<String> },
     /// Turns authentication on, and changes no password.
     EnableAuth,
+}
+
+impl UserStep {
+    /// The user or the role that it changes. Turning authentication on concerns root.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::DeleteUser(name)
+            | Self::DeleteRole(name)
+            | Self::SetRole { name, .. }
+            | Self::AddUser { name, .. }
+            | Self::SetPassword { name, .. }
+            | Self::SetHash { name, .. }
+            | Self::SetRoles { name, .. } => name,
+            Self::EnableAuth => ROOT,
+        }
+    }
 }
 
 /// A password in plain text.

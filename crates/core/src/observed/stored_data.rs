@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{base::log_end::LogEnd, security::users::UserTable};
+use crate::{base::log_end::LogEnd, recorded::deletion::DataEnd, security::users::UserTable};
 
 /// The facts that a restore needs about the data that it replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,4 +17,12 @@ pub struct StoredData {
     pub has_unapplied_writes: bool,
     /// The users and roles in its database.
     pub users: UserTable,
+}
+
+impl From<&StoredData> for DataEnd {
+    fn from(data: &StoredData) -> Self {
+        let has_users = !data.users.users.is_empty() || !data.users.roles.is_empty() || data.users.revision > 1;
+        let revision = (!data.has_unapplied_writes && !has_users).then_some(data.revision);
+        Self { cluster_id: data.cluster_id, index: data.log_end.index, revision }
+    }
 }

@@ -17,7 +17,7 @@ pub use self::{
     location::{Finding, Trouble, TroubleKind},
     outline::{Extras, Outline},
     position::Position,
-    replay::{Replay, Replayed, RevisionCheck},
+    replay::{ExportedData, Replay, Replayed, RevisionCheck},
     restore_test::{MemoryShortage, RestoreFindings, RestoreTest},
     snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState},
     storage::{

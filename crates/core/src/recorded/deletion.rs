@@ -25,6 +25,36 @@ pub struct DeletionProgress {
     /// restore quarantined then outlives the instance too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub follows_restore: bool,
+    /// The start of the names under which the chosen members' data is quarantined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// The end of the first chosen member's data, if that could be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<DataEnd>,
+}
+
+/// How far a member's data reaches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataEnd {
+    /// The ID of its cluster.
+    pub cluster_id: u64,
+    /// The last index in its WAL.
+    pub index: u64,
+    /// Its revision, if every backup of that revision has the same data: the WAL has no further writes, and there are no
+    /// users or roles, whose changes raise no revision.
+    pub revision: Option<i64>,
+}
+
+/// Data that a deletion could only quarantine. This record outlasts the data, so that "latest" never passes over it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnsavedData {
+    /// The number of the cluster's branch.
+    pub branch: Option<u64>,
+    /// How far the data reaches. Absent if that is not known of every copy.
+    pub end: Option<DataEnd>,
+    /// The object of the snapshot that was made of it.
+    pub stored_as: Option<String>,
 }
 
 /// Consecutive failures to save the data.

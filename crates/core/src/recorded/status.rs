@@ -228,9 +228,16 @@ pub struct Status {
     /// The quarantined data of members.
     #[serde(default)]
     pub quarantined: Vec<Quarantined>,
+    /// A Raft index from after root's password was last applied. A backup from that index on has the password, or one that
+    /// somebody has set since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root_password_index: Option<u64>,
     /// Since when clients are refused because the instance's prepaid period has expired. `None` if they are admitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolated_since: Option<Timestamp>,
+    /// The running time from which that isolation counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolated_running_since: Option<crate::base::running_time::RunningTime>,
     /// The progress of a hibernation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernation: Option<Hibernation>,

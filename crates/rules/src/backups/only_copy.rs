@@ -1,6 +1,7 @@
 //! Finds the snapshots that may have the only copy of some data. A count alone does not remove those.
 
 use cetcd_core::{
+    base::running_time::{Expiry, Now},
     desired::policy::Policy,
     recorded::backup::{Origin, Snapshot},
 };
@@ -32,8 +33,20 @@ pub fn protection<'a>(
     snapshot: &Snapshot,
     snapshots: impl IntoIterator<Item = &'a Snapshot>,
     policies: impl IntoIterator<Item = &'a Policy>,
-    now: Timestamp,
+    now: Now,
 ) -> Option<OnlyCopy> {
+    let (reason, period) = reason_and_period(snapshot, snapshots, policies)?;
+    let at = snapshot.taken_at().saturating_add(period).unwrap_or(Timestamp::MAX);
+    let expiry = Expiry { at, running: snapshot.running_expiry };
+    (!expiry.has_passed(now)).then(|| OnlyCopy { reason, until: expiry.expected_at(now) })
+}
+
+/// Why and for how long `snapshot` is protected, whether or not that time has passed.
+pub fn reason_and_period<'a>(
+    snapshot: &Snapshot,
+    snapshots: impl IntoIterator<Item = &'a Snapshot>,
+    policies: impl IntoIterator<Item = &'a Policy>,
+) -> Option<(Reason, SignedDuration)> {
     if !snapshot.is_good() {
         return None;
     }
@@ -51,9 +64,7 @@ pub fn protection<'a>(
     // The keys may have vanished up to one interval after the snapshot.
     let policy = policies.into_iter().find(|policy| snapshot.policy() == Some(&policy.name));
     let interval = SignedDuration::from_secs(policy.map_or(0, Policy::interval));
-    let until = snapshot.taken_at().saturating_add(KEPT_FOR.saturating_add(interval)).unwrap_or(Timestamp::MAX);
-
-    (now < until).then_some(OnlyCopy { reason, until })
+    Some((reason, KEPT_FOR.saturating_add(interval)))
 }
 
 /// Whether `later` is a usable copy of the same history, with all the writes of `snapshot`.
@@ -125,6 +136,9 @@ mod tests {
                 hibernating: false,
                 holds_retention: false,
                 unconfirmed: &[],
+                has_kept_archive: false,
+                running_time: cetcd_core::base::running_time::RunningTime(now.unsigned_abs()),
+                final_retention: jiff::SignedDuration::from_hours(1),
                 policies: &policies,
                 snapshots,
                 before_change: "",
@@ -133,6 +147,12 @@ mod tests {
                 Next::Collect { name } => snapshots.retain(|one| one.name != name),
                 Next::RecordKeyDrop { name } => {
                     snapshots.iter_mut().filter(|one| one.name == name).for_each(|one| one.precedes_key_drop = true);
+                }
+                Next::RecordRunningExpiry { name, until } => {
+                    snapshots
+                        .iter_mut()
+                        .filter(|one| one.name == name)
+                        .for_each(|one| one.running_expiry = Some(until));
                 }
                 _ => return,
             }
@@ -170,7 +190,8 @@ mod tests {
     #[test]
     fn cluster_that_empties_itself_every_hour_keeps_one_week() {
         let kept = remaining((0..400).map(|hour| Some(if hour % 2 == 0 { 100 } else { 0 })));
-        assert_eq!((kept[0], kept.len()), (232, 86));
+        // The week of running time begins when the next snapshot shows the drop.
+        assert_eq!((kept[0], kept.len()), (230, 87));
     }
 
     #[test]
@@ -184,6 +205,7 @@ mod tests {
         let mut snapshots: Vec<_> =
             (0..).zip([1, 1, 2, 3, 4, 5, 6]).map(|(second, branch)| safety(second, branch)).collect();
 
+        settle(&mut snapshots, 1);
         settle(&mut snapshots, WEEK);
         assert_eq!((snapshots[0].name.as_str(), snapshots.len()), ("safety-1", 6));
         settle(&mut snapshots, WEEK + 1);

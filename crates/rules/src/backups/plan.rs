@@ -7,7 +7,8 @@
 //! 4. Record a new snapshot for a policy that is due.
 //! 5. Mark a snapshot that exceeds the retention for deletion.
 //! 6. Run a restore test.
-//! 7. Wait.
+//! 7. Mark an expired snapshot for deletion.
+//! 8. Wait.
 //!
 //! Each step finishes before the next one is planned, so runs never overlap. A run that is in progress when the
 //! control plane dies is found as [`SnapshotState::Running`] and taken again.
@@ -17,18 +18,20 @@ mod tests;
 
 use cetcd_core::{
     InstanceId,
+    base::running_time::{Now, RunningTime},
     desired::policy::Policy,
     recorded::backup::{Snapshot, SnapshotState},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::{only_copy, retention};
+use crate::backups::{expiry::Backups, only_copy, retention};
 
 /// Retention waits for a restore test with up to this many surplus snapshots. A backlog of tests must not fill the storage.
 const MAX_SURPLUS_AWAITING_TEST: usize = 3;
 
 /// The inputs of the backup planner.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Observation<'a> {
     /// The instance.
     pub instance: &'a InstanceId,
@@ -49,6 +52,18 @@ pub struct Observation<'a> {
     pub snapshots: &'a [Snapshot],
     /// The name of the snapshot that the current change begins with ([`Snapshot::name_before_change`]).
     pub before_change: &'a str,
+    /// Whether it was deleted and has left an archive.
+    pub has_kept_archive: bool,
+    /// The service's running time.
+    pub running_time: RunningTime,
+    /// How long a deletion keeps its final snapshots.
+    pub final_retention: SignedDuration,
+}
+
+impl Observation<'_> {
+    fn present(&self, clock: Timestamp) -> Now {
+        Now { clock, running: self.running_time }
+    }
 }
 
 /// What to do next.
@@ -78,10 +93,17 @@ pub enum Next {
         /// The snapshot's name.
         name: String,
     },
-    /// Mark this final snapshot of a deleted instance for deletion, because its time is up.
+    /// Mark this snapshot for deletion, because its time is up.
     Expire {
         /// The snapshot's name.
         name: String,
+    },
+    /// Record the running time until which this snapshot is kept.
+    RecordRunningExpiry {
+        /// The snapshot's name.
+        name: String,
+        /// The running time.
+        until: RunningTime,
     },
     /// Record that this snapshot is the last before most keys vanished.
     RecordKeyDrop {
@@ -109,11 +131,8 @@ pub fn next_step(observation: &Observation<'_>, now: Timestamp) -> Next {
     // A deletion that is held or refused must not block other steps.
     let released = observation.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
     if !observation.ready {
-        let kept = observation.snapshots.iter().filter(|snapshot| !snapshot.deleting);
-        return match kept.filter_map(|snapshot| Some((snapshot.expires_at?, snapshot.sort_key()))).min() {
-            Some((at, (_, _, name))) if at <= now => Next::Expire { name: name.to_owned() },
-            first => Next::Wait { until: first.map(|(at, _)| at).into_iter().chain(released).min() },
-        };
+        let ends = observation.snapshots.iter().filter_map(|snapshot| snapshot.expires_at).filter(|at| *at > now);
+        return expire(observation, now).unwrap_or_else(|| Next::Wait { until: ends.chain(released).min() });
     }
     // This comes before a new snapshot, which may delete others to make room.
     if let Some(snapshot) = only_copy::unrecorded_key_drop(observation.snapshots) {
@@ -132,6 +151,7 @@ pub fn next_step(observation: &Observation<'_>, now: Timestamp) -> Next {
             .or_else(|| take_due_snapshot(moments(), now))
             .or_else(|| collect_surplus(observation, now))
             .or_else(|| next_restore_test(observation, now))
+            .or_else(|| expire(observation, now))
             .unwrap_or_else(|| Next::Wait { until: tries.chain(released).min() });
     }
     collect_abandoned(observation)
@@ -139,7 +159,30 @@ pub fn next_step(observation: &Observation<'_>, now: Timestamp) -> Next {
         .or_else(|| begin_scheduled_snapshot(observation, now))
         .or_else(|| collect_surplus(observation, now))
         .or_else(|| next_restore_test(observation, now))
+        .or_else(|| expire(observation, now))
         .unwrap_or_else(|| Next::Wait { until: next_wakeup(observation, now).into_iter().chain(released).min() })
+}
+
+/// Begins to count the running time of a snapshot that is kept for a limited time, or gives up one whose time is over.
+fn expire(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
+    let Observation { snapshots, policies, .. } = *observation;
+    let start_counting = |snapshot: &Snapshot| {
+        let as_only_copy =
+            || Some(only_copy::reason_and_period(snapshot, snapshots, policies).filter(|_| observation.ready)?.1);
+        let period = snapshot.expires_at.map(|_| observation.final_retention).or_else(as_only_copy)?;
+        Some(Next::RecordRunningExpiry { name: snapshot.name.clone(), until: observation.running_time.after(period) })
+    };
+    if let Some(step) =
+        snapshots.iter().filter(|one| one.running_expiry.is_none() && !one.deleting).find_map(start_counting)
+    {
+        return Some(step);
+    }
+
+    let backups = Backups { snapshots: &Vec::from_iter(snapshots), has_archive: observation.has_kept_archive };
+    let is_spared =
+        |one: &Snapshot| observation.holds_retention || (one.for_copy && observation.unconfirmed.contains(&one.object));
+    let oldest = backups.expired(observation.present(now)).into_iter().find(|one| !is_spared(one))?;
+    Some(Next::Expire { name: oldest.name.clone() })
 }
 
 /// The snapshots that this planner takes and that are not finished yet.
@@ -203,7 +246,8 @@ fn collect_surplus(observation: &Observation<'_>, now: Timestamp) -> Option<Next
     let mut surplus = retention::surplus(observation.policies, observation.snapshots);
     surplus.extend(retention::cold_surplus(observation.policies, observation.snapshots));
     surplus.retain(|snapshot| !observation.unconfirmed.contains(&snapshot.object));
-    surplus.retain(|one| only_copy::protection(one, observation.snapshots, observation.policies, now).is_none());
+    let present = observation.present(now);
+    surplus.retain(|one| only_copy::protection(one, observation.snapshots, observation.policies, present).is_none());
     let may_wait = surplus.len() <= MAX_SURPLUS_AWAITING_TEST;
     let oldest = surplus.into_iter().find(|snapshot| snapshot.removable_at(now).is_none())?;
 

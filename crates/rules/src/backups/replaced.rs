@@ -71,18 +71,27 @@ pub fn plan_users(restored: &UserTable, kept: &UserTable, passwords: &PasswordSo
     plan.steps.extend(extra_users.cloned().map(UserStep::DeleteUser));
 
     // A changed role is created again, because a grant does not always replace the permission for the same range.
-    let differing = restored.roles.iter().filter(|(name, permissions)| kept.roles.get(*name) != Some(permissions));
+    // The permissions of the role root have no effect. From 3.6 on, etcd does not list them, so they cannot be revoked.
+    let is_same = |name: &String, from: &UserTable, to: &UserTable| {
+        to.roles.get(name).is_some_and(|permissions| name == ROOT || from.roles.get(name) == Some(permissions))
+    };
+    let differing = restored.roles.iter().filter(|(name, _)| !is_same(name, restored, kept));
     let deleted_roles: BTreeSet<&String> = differing.map(|(name, _)| name).filter(|name| !is_fixed(name)).collect();
     plan.steps.extend(deleted_roles.iter().map(|name| UserStep::DeleteRole((*name).clone())));
-    for (name, permissions) in kept.roles.iter().filter(|(name, kept)| restored.roles.get(*name) != Some(kept)) {
-        plan.steps.push(UserStep::SetRole { name: name.clone(), permissions: permissions.clone() });
+    for (name, permissions) in kept.roles.iter().filter(|(name, _)| !is_same(name, kept, restored)) {
+        let permissions = if name == ROOT { Vec::new() } else { permissions.clone() };
+        plan.steps.push(UserStep::SetRole { name: name.clone(), permissions });
     }
 
     for (name, wanted) in kept.users.iter().filter(|(name, _)| kept.auth_enabled || !is_fixed(name)) {
         let present = restored.users.get(name);
         let has_password = present.is_some_and(|present| present.password == wanted.password);
+        // Creating a user makes etcd hash a password, which takes far longer than any other change.
+        let has_other_hash = passwords.takes_hashes && present.is_some_and(|present| present.password.is_some());
+        let hash = wanted.password.as_ref().filter(|_| has_other_hash);
         match present {
             _ if has_password => {}
+            _ if let Some(hash) = hash => plan.steps.push(UserStep::SetHash { name: name.clone(), hash: hash.clone() }),
             Some(present) if is_fixed(name) => plan.change_root_password(present, wanted, passwords),
             _ => plan.create_user(name, present.is_some(), wanted, passwords),
         }
@@ -90,7 +99,7 @@ pub fn plan_users(restored: &UserTable, kept: &UserTable, passwords: &PasswordSo
         let is_known = |role: &&String| *role == ROOT || kept.roles.contains_key(*role);
         let roles: Vec<String> = wanted.roles.iter().filter(is_known).cloned().collect();
         let has_roles = present.is_some_and(|present| present.roles == roles);
-        if !has_password || !has_roles || roles.iter().any(|role| deleted_roles.contains(role)) {
+        if (!has_password && hash.is_none()) || !has_roles || roles.iter().any(|role| deleted_roles.contains(role)) {
             plan.steps.push(UserStep::SetRoles { name: name.clone(), roles });
         }
     }
@@ -102,6 +111,19 @@ pub fn plan_users(restored: &UserTable, kept: &UserTable, passwords: &PasswordSo
 }
 
 impl UserPlan {
+    /// Divides the steps into stages that must run in order. The sequences of one stage may run at the same time.
+    pub fn stages(&self) -> Vec<Vec<&[UserStep]>> {
+        // Root's changes can end cetcd's login, so they run alone.
+        let stage = |step: &UserStep| match step {
+            _ if step.name() == ROOT => 0,
+            UserStep::DeleteRole(_) => 1,
+            UserStep::SetRole { .. } => 2,
+            _ => 3,
+        };
+        let stages = self.steps.chunk_by(|a, b| stage(a) == stage(b));
+        stages.map(|steps| steps.chunk_by(|a, b| a.name() == b.name()).collect()).collect()
+    }
+
     /// Creates the user, in place of any that has its name. Whether a user has a password is fixed at its creation.
     fn create_user(&mut self, name: &str, exists: bool, wanted: &StoredUser, passwords: &PasswordSources<'_>) {
         if exists {
@@ -121,7 +143,6 @@ impl UserPlan {
         let name = ROOT.to_owned();
         let step = match &wanted.password {
             _ if present.password.is_none() => return self.lost_passwords.push(name),
-            Some(hash) if passwords.takes_hashes => UserStep::SetHash { name, hash: hash.clone() },
             Some(_) => UserStep::SetPassword { name, password: self.password_without_hash(ROOT, passwords) },
             None => UserStep::SetPassword { name, password: Plain((passwords.random)()) },
         };

@@ -17,12 +17,14 @@ use cetcd_core::{
             Snapshot,
             timeline::{ArchiveSummary, Point, Span, VersionAbsence},
         },
+        deletion::UnsavedData,
+        lineage::Branch,
         salvage::IntactDatabase,
     },
 };
 use jiff::Timestamp;
 
-pub use self::cluster::{Cluster, State, predates_loss};
+pub use self::cluster::{Cluster, KeptCopy, State, predates_loss};
 use self::{
     candidates::{Candidate, Candidates},
     order::{HistoryPosition, Standing},
@@ -126,6 +128,8 @@ pub enum OmissionCause {
         /// The revision of the database.
         revision: i64,
     },
+    /// The deletion could only quarantine the newest data. `None` once that data is gone.
+    Quarantined(Option<KeptCopy>),
 }
 
 /// Data that the newest choice lacks or may lack.
@@ -152,6 +156,8 @@ pub struct Restorable {
     pub gaps: Vec<Span>,
     /// The newest data.
     pub newest: Option<RestorePoint>,
+    /// The branch of that data, if it is known.
+    pub newest_branch: Option<Branch>,
     /// Whether that data was written after a rollback, because no backup from before it can be restored.
     pub is_after_fall: bool,
     /// The data that `newest` lacks or may lack.
@@ -205,6 +211,10 @@ impl Restorable {
                 found.add(OmissionCause::Unsaved { ordinal, revision }, true);
             }
         }
+        let unsaved = cluster.ancestry.unsaved.as_ref().filter(|_| cluster.state == State::Deleted);
+        if unsaved.is_some_and(|data| !is_backed_up(data, newest, sources.snapshots)) {
+            found.add(OmissionCause::Quarantined(cluster.kept_copy.clone()), true);
+        }
         found.add_archive_omissions(archive, &ranges);
         found.add_snapshot_omissions(sources.snapshots);
         if let Some((choice, _)) = after_fall.filter(|_| before_fall.is_some()) {
@@ -223,6 +233,7 @@ impl Restorable {
                 None => {}
             }
         }
+        let newest_branch = newest.and_then(|(_, place)| place.branch.cloned());
         let (newest, omissions) = (newest.map(|(choice, _)| choice.clone()), found.all);
         let snapshots = snapshots.into_iter().map(|(choice, _)| choice).collect();
         Self {
@@ -232,6 +243,7 @@ impl Restorable {
             ranges,
             gaps,
             newest,
+            newest_branch,
             is_after_fall,
             omissions,
         }
@@ -257,6 +269,11 @@ impl Restorable {
         self.blocking_omissions().any(|omission| matches!(omission.cause, OmissionCause::Ignored(_)))
     }
 
+    /// Whether a deletion has quarantined newer data.
+    pub fn lacks_quarantined_data(&self) -> bool {
+        self.blocking_omissions().any(|omission| matches!(omission.cause, OmissionCause::Quarantined(_)))
+    }
+
     /// The ends of other histories.
     pub fn alternatives(&self) -> impl Iterator<Item = &RestorePoint> {
         self.omissions.iter().filter_map(|omission| match &omission.cause {
@@ -264,6 +281,17 @@ impl Restorable {
             _ => None,
         })
     }
+}
+
+/// Whether a backup has the data that a deletion quarantined.
+fn is_backed_up(data: &UnsavedData, newest: Option<&Candidate<'_>>, snapshots: &[&Snapshot]) -> bool {
+    let Some((_, newest)) = newest else { return false };
+    let is_stored = snapshots.iter().any(|one| one.is_good() && Some(&one.object) == data.stored_as.as_ref());
+    // A recovered store has brought the instance back, and it was deleted again.
+    let is_superseded = newest.branch.zip(data.branch).is_some_and(|(own, then)| own.number > then);
+    let end = data.end.filter(|end| newest.cluster_id == Some(end.cluster_id));
+    let has_keys = end.and_then(|end| end.revision).is_some_and(|revision| newest.revision.max(1) >= revision);
+    is_stored || is_superseded || has_keys || end.is_some_and(|end| newest.index >= end.index)
 }
 
 /// Cuts the moments whose etcd version is unavailable out of the spans. Returns the rest, and all gaps.

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use cetcd_core::{
+    base::running_time::Now,
     desired::policy::Policy,
     recorded::backup::{Finding, Origin, Snapshot, SnapshotState},
 };
@@ -137,7 +138,7 @@ pub fn lost_by_change<'a>(
     before: &[Policy],
     after: &[Policy],
     snapshots: &'a [Snapshot],
-    now: jiff::Timestamp,
+    now: Now,
 ) -> Vec<&'a Snapshot> {
     let deleted = |policies: &[Policy]| {
         let mut all = surplus(policies, snapshots);
@@ -247,8 +248,24 @@ mod tests {
     fn a_lower_count_loses_only_what_was_kept_before() {
         let all: Vec<Snapshot> = (1..=5).map(|n| stored_snapshot("p", n * 100)).collect();
         let (four, two) = ([policy("p", 100, 4)], [policy("p", 100, 2)]);
-        assert_eq!(names(&lost_by_change(&four, &two, &all, at(600))), ["p-200", "p-300"]);
-        assert_eq!(lost_by_change(&two, &four, &all, at(600)), [] as [&Snapshot; 0]);
+        assert_eq!(
+            names(&lost_by_change(
+                &four,
+                &two,
+                &all,
+                Now { clock: at(600), running: cetcd_core::base::running_time::RunningTime(0) }
+            )),
+            ["p-200", "p-300"]
+        );
+        assert_eq!(
+            lost_by_change(
+                &two,
+                &four,
+                &all,
+                Now { clock: at(600), running: cetcd_core::base::running_time::RunningTime(0) }
+            ),
+            [] as [&Snapshot; 0]
+        );
     }
 
     #[test]

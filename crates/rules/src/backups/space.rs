@@ -7,6 +7,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use cetcd_core::{
+    base::running_time::{Now, RunningTime},
     desired::{instance::Spec, policy::Policy},
     recorded::backup::Snapshot,
 };
@@ -21,6 +22,9 @@ pub const RESERVE_BYTES: u64 = 100_000_000;
 pub const WAL_BYTES: u64 = 128_000_000;
 /// Room for the members and their logs to grow until the next snapshot.
 const GROWTH_BYTES: u64 = 64_000_000;
+
+/// The lowest limit of an archive that gives way to snapshots.
+const MIN_ARCHIVE_BYTES: u64 = 4 << 20;
 
 /// The disk of a backup folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +71,7 @@ pub struct SnapshotAttempt<'a> {
     pub database_bytes: u64,
     /// The space to keep on this disk for a restore.
     pub restore_bytes: u64,
-    /// Whether the instance has an archive, which protects its writes if no snapshot is taken.
+    /// Whether the owner has asked for an archive, which protects the instance's writes if no snapshot is taken.
     pub has_archive: bool,
     /// Whether an earlier attempt failed, perhaps because the data no longer compresses as well.
     pub is_retry: bool,
@@ -75,6 +79,19 @@ pub struct SnapshotAttempt<'a> {
     pub holds_retention: bool,
     /// The objects that retention keeps whatever their policy says.
     pub spared: &'a [String],
+    /// The service's running time.
+    pub running_time: RunningTime,
+}
+
+/// An archive that has the default size limit, in the folder of the snapshots.
+#[derive(Debug, Clone, Copy)]
+pub struct DefaultArchive {
+    /// Its size.
+    pub stored_bytes: u64,
+    /// That limit.
+    pub max_bytes: u64,
+    /// The lower limit that an earlier snapshot has given it.
+    pub squeezed_to: Option<u64>,
 }
 
 /// The step before a scheduled snapshot.
@@ -124,7 +141,9 @@ impl<'a> SnapshotAttempt<'a> {
         }
 
         let kept = self.protected_snapshots(&own, now);
-        let is_only_copy = |one: &Snapshot| only_copy::protection(one, self.snapshots, [self.policy], now).is_some();
+        let present = Now { clock: now, running: self.running_time };
+        let is_only_copy =
+            |one: &Snapshot| only_copy::protection(one, self.snapshots, [self.policy], present).is_some();
         let mut kept_at_first = kept.clone();
         kept_at_first.extend(own.iter().filter(|one| is_only_copy(one)).map(|one| one.name.as_str()));
 
@@ -160,6 +179,19 @@ impl<'a> SnapshotAttempt<'a> {
             surplus.push(remaining.remove(index));
         }
         if surplus.is_empty() { SpaceDecision::Take } else { SpaceDecision::Thin { surplus, successor: newest } }
+    }
+
+    /// The size to which the instance's default archive is held from now on, so that this snapshot and the archive's next
+    /// base fit. `None` if its own limit is enough. No moment is given up unless that makes the snapshot fit.
+    pub fn archive_limit(&self, archive: DefaultArchive) -> Option<u64> {
+        let size = self.policy_snapshots().last().map_or(self.database_bytes, |newest| self.expected_bytes(newest));
+        let [least, _] = self.folder.bytes_needed_for_archives(size)?;
+        let without_archive = self.folder.free + archive.stored_bytes;
+        let allowed = without_archive.saturating_sub(least + size).max(MIN_ARCHIVE_BYTES);
+
+        let makes_room = self.folder.free < least && without_archive >= RESERVE_BYTES + size;
+        let limit = if makes_room { allowed } else { archive.squeezed_to?.max(allowed) };
+        (limit < archive.max_bytes).then_some(limit)
     }
 
     fn snapshots_in_folder(&self) -> impl Iterator<Item = &'a Snapshot> {

@@ -44,7 +44,7 @@ pub fn next_step(
     let is_wanted = |to: &&EtcdVersion| Some(*to) > skipped && !adds_known_bug(&policies.advisories, runs, to);
     let version = candidates.iter().filter(is_patch).filter(is_wanted).max()?;
     let recent = || snapshots.iter().filter(|one| is_recent(one, now));
-    match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.taken_at()) {
+    match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.sort_key()) {
         Some(tested) => tested.is_verified().then(|| PatchStep::Upgrade(version.clone())),
         // A snapshot in progress is waited for, and a failed one is reported as a condition.
         None => recent().next().is_none().then_some(PatchStep::TakeSnapshot),

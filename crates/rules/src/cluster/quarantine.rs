@@ -6,6 +6,7 @@
 
 use cetcd_core::{
     Status,
+    base::running_time::{Expiry, Now},
     observed::Observed,
     recorded::quarantine::Quarantined,
     report::reason::{Fact, Reason},
@@ -30,22 +31,31 @@ pub fn copies_to_record(status: &Status, observed: &Observed, now: Timestamp) ->
     let recovered_at = forced_at.max(from_archive.map(|restored| restored.at)).map(name_prefix);
     let note = |name: &String| {
         let known = status.quarantined.iter().find(|copy| copy.name == *name).cloned();
-        known.unwrap_or_else(|| Quarantined {
+        let copy = known.unwrap_or_else(|| Quarantined {
             name: name.clone(),
             since: now,
+            running_since: None,
             is_last_copy: recovers
                 || !status.differences.is_empty()
                 || recovered_at.as_ref().is_some_and(|at| name <= at),
-        })
+        });
+        Quarantined { running_since: copy.running_since.or(Some(observed.running_time)), ..copy }
     };
     names.iter().map(note).collect()
+}
+
+fn expiry(inputs: &Inputs<'_>, copy: &Quarantined) -> Expiry {
+    let retention = inputs.policies.quarantine_retention;
+    let at = copy.since.saturating_add(retention).unwrap_or(Timestamp::MAX);
+    Expiry { at, running: copy.running_since.map(|since| since.after(retention)) }
 }
 
 /// The oldest copy that is due for deletion.
 pub fn oldest_expired_copy<'a>(inputs: &Inputs<'a>) -> Option<&'a Quarantined> {
     let kept = &inputs.observed.quarantine;
     let names = kept.names.as_ref()?;
-    let is_over = |copy: &Quarantined| inputs.now.duration_since(copy.since) >= inputs.policies.quarantine_retention;
+    let now = Now { clock: inputs.now, running: inputs.observed.running_time };
+    let is_over = |copy: &Quarantined| expiry(inputs, copy).has_passed(now);
     let may_go = |copy: &&Quarantined| !copy.is_last_copy && names.contains(&copy.name);
     let due = inputs.status.quarantined.iter().filter(may_go).filter(|copy| inputs.is_disk_low() || is_over(copy));
     due.min_by_key(|copy| (copy.since, &copy.name))
@@ -58,16 +68,14 @@ pub fn describe(inputs: &Inputs<'_>) -> (bool, Reason) {
     let (last, others): (Vec<_>, Vec<_>) = inputs.status.quarantined.iter().partition(|copy| copy.is_last_copy);
     let paths: Vec<String> = last.iter().map(|copy| path(copy)).collect();
     let may_hold = (!paths.is_empty()).then(|| Fact::MayHoldLostWrites { paths: paths.join(" ") });
-    let kept = others.into_iter().map(|copy| Fact::KeptUntil {
-        path: path(copy),
-        until: copy.since.saturating_add(inputs.policies.quarantine_retention).unwrap_or(copy.since),
-    });
+    let kept = others.into_iter().map(|copy| Fact::KeptUntil { path: path(copy), until: expiry(inputs, copy).at });
     (last.is_empty(), Reason::from(may_hold).and(kept.collect::<Reason>()))
 }
 
 #[cfg(test)]
 mod tests {
     use cetcd_core::{
+        base::running_time::RunningTime,
         observed::quarantine::QuarantineFolder,
         recorded::recovery::{QuorumState, Recovered, Recovery, Survivor},
         report::disk::Room,
@@ -92,7 +100,8 @@ mod tests {
     fn with(names: &[&str]) -> Status {
         let mut status = testing::status(3);
         for (day, count) in (0..).zip(1..=names.len()) {
-            status.quarantined = copies_to_record(&status, &observed(&names[..count]), at(day * DAY));
+            let seen = Observed { running_time: running(day), ..observed(&names[..count]) };
+            status.quarantined = copies_to_record(&status, &seen, at(day * DAY));
         }
         status
     }
@@ -106,7 +115,20 @@ mod tests {
         }
     }
 
+    fn running(day: i64) -> RunningTime {
+        RunningTime((day * DAY).unsigned_abs())
+    }
+
     fn next(status: &Status, observed: &Observed, day: i64) -> Option<String> {
+        next_by_clock(status, &Observed { running_time: running(day), ..observed.clone() }, day)
+    }
+
+    #[test]
+    fn clock_alone_expires_no_copy() {
+        assert_eq!(next_by_clock(&with(&["a"]), &observed(&["a"]), 30), None);
+    }
+
+    fn next_by_clock(status: &Status, observed: &Observed, day: i64) -> Option<String> {
         let (given, instance) = (given(), testing::instance(3));
         let inputs = given.inputs(&instance, status, observed, at(day * DAY));
         oldest_expired_copy(&inputs).map(|copy| copy.name.clone())

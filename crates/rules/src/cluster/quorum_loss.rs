@@ -110,8 +110,10 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
     // A forced start of these would fail after the sound members were quarantined.
     pass_over(&mut loss, |ordinal| observed.member(ordinal).is_some_and(|member| member.bad_data.is_some()));
     pass_over(&mut loss, |ordinal| status.has_host_fault(ordinal));
-    let ours: Vec<u64> = status.members.iter().filter_map(|record| Some(entry(record)?.id)).collect();
-    for peer in listed.unwrap_or_default().iter().filter(|peer| !peer.learner && !ours.contains(&peer.id)) {
+    // A restore with etcd 3.4 leaves the former members in the database. No two real members share a URL.
+    let ours: Vec<&Peer> = status.members.iter().filter_map(entry).collect();
+    let is_ours = |peer: &Peer| ours.iter().any(|own| own.id == peer.id || own.urls == peer.urls);
+    for peer in listed.unwrap_or_default().iter().filter(|peer| !peer.learner && !is_ours(peer)) {
         loss.voters += 1;
         loss.strangers += usize::from(!peer.started);
         loss.lost.push(LostVoter::Unrecorded(peer.urls.join(", ")));

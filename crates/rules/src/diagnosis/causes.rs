@@ -172,7 +172,8 @@ causes! {
     DataLost:
         "No member has data that a cluster can start from, or a forced recovery failed over a minute ago."
         => "`cetcd snapshot restore`, or `cetcd delete` if there is no backup",
-        CauseEntry::new(Outage, is_cluster_wide_condition)
+        // The general advice for an earlier rollback would offer only to accept that loss.
+        CauseEntry::new(Outage, |kind| is_cluster_wide_condition(kind) || kind == HistoryKept)
             .found_by(find::data_lost)
             .may_lose(&[Loss::Restore, Loss::Deletion]);
 

@@ -110,6 +110,8 @@ fn findings(input: &Input<'_>) -> Findings {
         let Input { policies, snapshots, storage, .. } = *input;
         all.extend(backups::findings(instance, policies, snapshots, now));
         all.push((ConditionKind::BackupStorageUsable, backups::check_storage(instance, policies, storage)));
+        let lost_receiver = |since| Finding::new(false, Reason::from(Fact::AlertReceiverLost)).since(since);
+        all.extend(storage.receiver_lost_at.map(|since| (ConditionKind::AlertReceiverKept, lost_receiver(since))));
         all.push((
             ConditionKind::BackupSpaceLeft,
             space::retention_fits_finding(instance, policies, storage.shortage, now),

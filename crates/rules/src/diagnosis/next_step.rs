@@ -240,8 +240,8 @@ impl NextStep {
                 "请用 COMMAND 开启认证，地址随后会重新开放，客户端需要密码。如需继续免密码访问，请将 `internet.anonymous` 设为 true；在容器中则将 `CETCD_CONTAINER_CLIENT_AUTH` 设为 `none`。",
             ),
             Self::SupplyPassword => Text::new(
-                "Authentication is on, and cetcd does not know the password of the etcd user root. Supply it with COMMAND{remark}. This also works while a task is open.",
-                "认证已开启，但 cetcd 不知道 etcd 用户 root 的密码。请用 COMMAND{remark}提供密码。任务进行期间也可以提供。",
+                "Authentication is on, and cetcd does not know the password of the etcd user root. Supply it with COMMAND{remark}. This also works while a task is open. If the password is lost, save a snapshot of this data with `cetcd snapshot download`, and load it with `cetcd import FILE --new NAME`. That instance uses client certificates, which need no password.",
+                "认证已开启，但 cetcd 不知道 etcd 用户 root 的密码。请用 COMMAND{remark}提供密码。任务进行期间也可以提供。若密码已丢失，请用 `cetcd snapshot download` 保存这些数据的快照，再用 `cetcd import FILE --new NAME` 导入。新实例使用客户端证书，无需密码。",
             ),
             Self::Cancel { .. } => Text::new(
                 "The operation is retried automatically. If it keeps failing, fix the cause shown in the reason, or undo the change with COMMAND.",

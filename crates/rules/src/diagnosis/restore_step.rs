@@ -49,9 +49,10 @@ pub fn for_newest_data(found: &Restorable, records: Records<'_>) -> Option<Resto
     let mut step = for_restore_point(newest, records);
     // "Latest" does not replace the data of a cluster that has it.
     if !found.is_live {
-        // If the service was moved, `cetcd store claim` brings the newer data back. The restore is left to be refused,
-        // and the refusal explains that option.
-        step.data = RestoreData::Latest { accept_loss: found.needs_acceptance() && !found.may_need_claim() };
+        // The newer data can still be had after `cetcd store claim`, or from the quarantine. The restore is left to be
+        // refused, and the refusal explains that option.
+        let has_better_way = found.may_need_claim() || found.lacks_quarantined_data();
+        step.data = RestoreData::Latest { accept_loss: found.needs_acceptance() && !has_better_way };
     }
     Some(step)
 }

@@ -190,6 +190,8 @@ fn update_lifecycle(next: &mut Status, round: &Round<'_>) {
 
     next.quarantined = quarantine::copies_to_record(status, observed, now);
     next.isolated_since = inputs.isolated_since().map(|_| status.isolated_since.unwrap_or(now));
+    next.isolated_running_since =
+        next.isolated_since.map(|_| status.isolated_running_since.unwrap_or(observed.running_time));
 
     // A refresh begins when the first member is stopped, and ends when all are back.
     let restarts = matches!(

@@ -385,8 +385,17 @@ impl<'a> Reconciler<'a> {
                 .to_owned();
             report.notes.push(NoteCondition { kind: "ArchiveSupported", holds: false, reason: "NoBucket", message });
         } else if let Some(obstacle) = instance.spec.meta.archive_off_because() {
-            let message = format!("The archive is off, because {}.", obstacle.cause().0);
-            let reason = if api.can_archive() { "StorageUnsuitable" } else { "NoBucket" };
+            let has_gone = obstacle == cetcd_core::desired::default_archive::Obstacle::NoBucket && api.can_archive();
+            let (reason, message) = if has_gone {
+                (
+                    "NotEnabled",
+                    "The archive was left off while pods had no bucket. To turn it on, set `spec.archive.enabled`."
+                        .to_owned(),
+                )
+            } else {
+                let reason = if api.can_archive() { "StorageUnsuitable" } else { "NoBucket" };
+                (reason, format!("The archive is off, because {}.", obstacle.cause().0))
+            };
             report.notes.push(NoteCondition { kind: "ArchiveSupported", holds: false, reason, message });
         }
         changes.extend(self.unblocking_request(instance, progress));

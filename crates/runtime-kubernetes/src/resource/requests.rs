@@ -508,6 +508,7 @@ fn backup_policy_change(instance_id: String, wanted: &Schedule, policy: Option<&
             instance_id,
             snapshot_policy_name,
             backup_settings: Some(backup_settings),
+            time_of_day: wanted.time_of_day.clone(),
         };
         return (*wanted != Schedule::default()).then(|| Request::for_field("backup", Timing::Idle, &request));
     };
@@ -529,8 +530,11 @@ fn backup_policy_change(instance_id: String, wanted: &Schedule, policy: Option<&
         };
         return Some(Request::for_field("backup", Timing::Any, &request));
     }
+    // The time belongs to the interval: a resource that sets only the interval asks for no time.
+    let time_of_day = wanted.interval_seconds.map(|_| wanted.time_of_day.clone().unwrap_or_default());
     let is_same = wanted.interval_seconds.is_none_or(|seconds| seconds == has.settings.interval_seconds)
+        && time_of_day.as_ref().is_none_or(|time| time == has.time_of_day.as_ref().map_or("", |own| own.as_str()))
         && wanted.keep_last.is_none_or(|count| count == u64::from(has.settings.max_count));
-    let request = ModifyEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings };
+    let request = ModifyEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings, time_of_day };
     (!is_same).then(|| Request::for_field("backup", Timing::Any, &request))
 }

@@ -191,6 +191,7 @@ pub struct ConnectionSecret {
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
     pub interval_seconds: Option<u64>,
+    pub time_of_day: Option<String>,
     pub keep_last: Option<u64>,
     pub keep_hourly: Option<u64>,
     pub keep_daily: Option<u64>,

@@ -58,6 +58,7 @@ impl Leader {
         let archive = ServiceRecoveryArchive { gateway: self.gateway.clone(), clock: Arc::clone(&self.world.clock) };
         let vitals = Arc::clone(&self.gateway.service().monitor);
         let world = World { archive: Some(Arc::new(archive)), vitals: Some(vitals), ..self.world.clone() };
+        let world_of_tests = world.clone();
         let controller = Controller::new(world, view, self.metrics.clone(), cetcd_controller::Options::default());
         work.spawn(controller.run(end.clone(), observed));
         if self.world.leadership.is_elected() {
@@ -104,7 +105,7 @@ impl Leader {
         }
         let (view, backups) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.probe.backups));
         let interval = Duration::from_secs(self.settings.backup.archive_test_seconds);
-        let tests = ArchiveTests::new(self.world.clone(), view, backups, interval);
+        let tests = ArchiveTests::new(world_of_tests, view, backups, interval);
         work.spawn(Driver::new("archive tests", move || tests.clone()).run(end.clone()));
         self.run_expiry_and_patching(end).await;
         work.join().await;

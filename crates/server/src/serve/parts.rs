@@ -33,6 +33,7 @@ use crate::{
     metering::Meter,
     metrics,
     settings::Settings,
+    settings::kept::KeptSettings,
     state::State,
     storage::{self, ApiBackupStorage},
     supervisor,
@@ -86,7 +87,7 @@ impl Parts {
         let archives =
             archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
         archives.register_metrics(registry);
-        let probe = storage_probe(base, &backups, &archives, copies);
+        let probe = storage_probe(base, &backups, &archives, copies).await;
         let imports = build_imports(base, &backups, &world.leadership)?;
         let histories = build_histories(base, &world, &backups, &archives, stop);
         let container = add_instance_checks(base, &monitor, &archives, &histories);
@@ -296,7 +297,7 @@ fn build_imports(
     Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
 }
 
-fn storage_probe(
+async fn storage_probe(
     base: &SharedDependencies,
     backups: &Arc<StoredBackups>,
     archives: &Arc<Archives>,
@@ -304,7 +305,10 @@ fn storage_probe(
 ) -> StorageProbe {
     let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
     let archives = Arc::clone(archives);
+    let kept = KeptSettings::update(base.store.as_ref(), &base.sealer, &base.settings, clock.now()).await;
+    let kept = kept.inspect_err(|error| tracing::warn!("the store's copies will lack the present settings: {error:#}"));
     StorageProbe {
+        receiver_lost_at: kept.ok().and_then(|kept| kept.receiver_lost_at),
         backups: Arc::clone(backups),
         store: base.leader_store(),
         view,

@@ -11,7 +11,8 @@ pub struct Recovery {
     pub policy: RecoveryPolicy,
     /// Days that the data of a replaced member is kept in quarantine. It is deleted earlier if the disk is nearly full
     /// (see `monitor.low_disk_mib`). It stays as long as its instance if it may contain writes that the cluster has lost.
-    /// The final snapshot and the quarantined data of a deleted instance are kept for these days too.
+    /// The final snapshot and the quarantined data of a deleted instance are kept for these days too. Only days on
+    /// which the service runs count, so a wrong clock deletes nothing.
     pub quarantine_days: u32,
 }
 

@@ -274,7 +274,10 @@ impl Handler<DescribeEtcdArchive> for Service {
             .map(|text| context.language.select(text))
             .collect();
         let limit = instance.as_ref().and_then(|instance| instance.spec.meta.archive_max_mib);
-        let obstacle = instance.as_deref().and_then(default::describe_obstacle).filter(|_| health.findings.is_empty());
+        let obstacle = match instance.as_deref().filter(|_| health.findings.is_empty()) {
+            Some(instance) => default::describe_obstacle(self, instance).await,
+            None => None,
+        };
         let days = instance.and_then(|instance| instance.spec.meta.archive_days).unwrap_or(record.retention_days);
         Ok(DescribeEtcdArchiveResponse {
             state: health.state.as_str().to_owned(),

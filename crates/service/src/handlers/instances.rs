@@ -21,5 +21,6 @@ mod protection;
 pub(crate) mod recover;
 pub(crate) mod release;
 pub(crate) mod resize;
+mod room;
 pub(crate) mod runtimes;
 pub(crate) mod settings;

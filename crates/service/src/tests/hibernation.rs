@@ -143,7 +143,8 @@ async fn expiry_wakes_the_instance_for_its_last_backup() {
     let (mut bench, id) = hibernated().await;
     let (since, keep) = (context().now, jiff::SignedDuration::from_hours(24));
     bench.service.charging.keep = keep;
-    bench.set_status(&id, &Status { isolated_since: Some(since), ..asleep() }).await;
+    let isolated_running_since = Some(cetcd_core::base::running_time::RunningTime(0));
+    bench.set_status(&id, &Status { isolated_since: Some(since), isolated_running_since, ..asleep() }).await;
     bench.service.process_expired_instances(since + keep / 2).await;
     assert!(bench.service.open_change_task(&id).is_none());
     bench.service.process_expired_instances(since + keep).await;

@@ -72,6 +72,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Clock, Entropy, EtcdVersion, Instance, InstanceId, Status, Task,
+    base::running_time::RunningTime,
     desired::{
         instance::{RunConfig, Security},
         network::{Networks, Subnet, Vpc},
@@ -414,6 +415,10 @@ pub struct ByHand(pub std::sync::atomic::AtomicI64);
 impl Clock for ByHand {
     fn now(&self) -> Timestamp {
         at(self.0.load(Ordering::Relaxed))
+    }
+
+    fn running_time(&self) -> RunningTime {
+        RunningTime(self.now().as_second().unsigned_abs())
     }
 }
 

@@ -23,6 +23,7 @@ fn settings(interval: i64, count: i64) -> EtcdBackupSettings {
 
 fn creation_of(id: &InstanceId, name: &str) -> CreateEtcdSnapshotPolicyRequest {
     CreateEtcdSnapshotPolicyRequest {
+        time_of_day: None,
         instance_id: id.to_string(),
         snapshot_policy_name: name.to_owned(),
         backup_settings: Some(settings(600, 5)),
@@ -31,6 +32,7 @@ fn creation_of(id: &InstanceId, name: &str) -> CreateEtcdSnapshotPolicyRequest {
 
 fn modification(id: &InstanceId, name: &str, backup_settings: EtcdBackupSettings) -> ModifyEtcdSnapshotPolicyRequest {
     ModifyEtcdSnapshotPolicyRequest {
+        time_of_day: None,
         instance_id: id.to_string(),
         snapshot_policy_name: name.to_owned(),
         backup_settings,

@@ -1,6 +1,7 @@
 //! Tests the usage and cost of instances, and the handling of expired ones.
 
 use cetcd_api::actions::{DescribeEtcdUsage, DescribeEtcdUsageRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest};
+use cetcd_core::base::running_time::RunningTime;
 use cetcd_core::recorded::{
     backup::{Contents, Snapshot, SnapshotState},
     usage::{Amounts, usage_by_day},
@@ -55,8 +56,13 @@ async fn isolated() -> (Bench, InstanceId, Timestamp) {
     let (mut bench, id) = settled().await;
     bench.service.charging.keep = SignedDuration::from_hours(24);
     let since = context().now;
-    bench.set_status(&id, &Status { isolated_since: Some(since), cluster_id: Some(1), ..running(3) }).await;
+    bench.set_status(&id, &isolated_status(since, RunningTime(0))).await;
     (bench, id, since)
+}
+
+fn isolated_status(since: Timestamp, running_since: RunningTime) -> Status {
+    let isolated_running_since = Some(running_since);
+    Status { isolated_since: Some(since), isolated_running_since, cluster_id: Some(1), ..running(3) }
 }
 
 fn later(since: Timestamp, seconds: i64) -> Timestamp {
@@ -89,6 +95,10 @@ async fn an_instance_that_is_not_paid_for_is_deleted_late_and_only_after_a_last_
     bench.write(Txn::new().then(records::put_snapshot(&last))).await;
     bench.service.process_expired_instances(later(since, DAY - 1)).await;
     assert!(!is_deleted(), "its time is not over");
+    bench.set_status(&id, &isolated_status(since, bench.service.clock.running_time())).await;
+    bench.service.process_expired_instances(later(since, 30 * DAY)).await;
+    assert!(!is_deleted(), "only the clock says that its time is over");
+    bench.set_status(&id, &isolated_status(since, RunningTime(0))).await;
     bench.service.process_expired_instances(later(since, DAY)).await;
     assert!(is_deleted());
 }

@@ -10,7 +10,15 @@ use cetcd_api::{
         WakeEtcdInstanceRequest,
     },
 };
-use cetcd_core::{Clock, Instance, base::epoch::Leadership, desired::task::TaskKind, recorded::backup::Snapshot};
+use cetcd_core::{
+    Clock, Instance,
+    base::{
+        epoch::Leadership,
+        running_time::{self, Now},
+    },
+    desired::task::TaskKind,
+    recorded::backup::Snapshot,
+};
 use cetcd_driver::{NextRun, Task};
 use jiff::Timestamp;
 
@@ -44,21 +52,34 @@ impl Service {
     /// Takes the next step for each expired instance. Failures are retried at the next call.
     pub(crate) async fn process_expired_instances(&self, now: Timestamp) {
         for id in self.view.instance_ids() {
-            let since = self.view.status(&id).and_then(|status| status.isolated_since);
-            let (Some(since), Some(instance)) = (since, self.view.instance(&id)) else { continue };
+            let (Some(status), Some(instance)) = (self.view.status(&id), self.view.instance(&id)) else { continue };
+            let Some(since) = status.isolated_since else { continue };
             let instance = instance.value;
             let meta = &instance.spec.meta;
             // Somebody is working on a paused instance, and may be changing its data by hand.
             if instance.spec.requests.is_being_deleted() || meta.deletion_protection || meta.pause.is_some() {
                 continue;
             }
-            if let Err(error) = self.back_up_then_delete(&instance, since, now).await {
+
+            let keep = self.charging.keep;
+            let end = running_time::Expiry {
+                at: since.saturating_add(keep).unwrap_or(Timestamp::MAX),
+                running: status.isolated_running_since.map(|since| since.after(keep)),
+            };
+            let is_due = end.has_passed(Now { clock: now, running: self.clock.running_time() });
+            if let Err(error) = self.back_up_then_delete(&instance, since, now, is_due).await {
                 tracing::warn!(instance = %id, %error, "cannot delete an instance whose prepaid period has expired; will retry");
             }
         }
     }
 
-    async fn back_up_then_delete(&self, instance: &Instance, since: Timestamp, now: Timestamp) -> Result<(), Error> {
+    async fn back_up_then_delete(
+        &self,
+        instance: &Instance,
+        since: Timestamp,
+        now: Timestamp,
+        is_due: bool,
+    ) -> Result<(), Error> {
         let (id, context) = (instance.id.to_string(), self.root_context(&instance.account, &instance.region, now));
         // No client has written since the isolation, so any later snapshot is complete. One that is dated in the future
         // may be from before the isolation.
@@ -72,7 +93,7 @@ impl Service {
             if self.view.status(&instance.id).is_some_and(|status| status.hibernation.is_some()) {
                 // Its final backup may lack the last writes, so it must wake for another. It stays hibernated while it
                 // may still be renewed.
-                if now.duration_since(since) < self.charging.keep {
+                if !is_due {
                     return Ok(());
                 }
                 let request = WakeEtcdInstanceRequest { instance_id: id };
@@ -82,7 +103,7 @@ impl Service {
             let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, ..Default::default() };
             return self.run_internal_action::<CreateEtcdSnapshot>(&context, wanted).await.map(drop);
         };
-        if now.duration_since(since) < self.charging.keep {
+        if !is_due {
             return Ok(());
         }
         // A failure is logged and noted in the snapshot's record, which leads to another backup.

@@ -5,10 +5,18 @@
 //! - The deletion finishes.
 //! - A stored snapshot or a quarantined copy has every acknowledged write.
 //! - Without a fault, a snapshot has them, also if clients bypass the endpoint.
-//! - All that the deletion kept is removed when it expires, and no earlier.
+//! - "Latest" has every acknowledged write that is left, or is refused, also after the quarantine has expired.
+//! - Once the storage has room, quarantined data becomes a snapshot.
+//! - A clock that jumps either way removes nothing.
+//! - All that the deletion kept is removed when it expires, except for a snapshot that outlasts older backups.
 
-use cetcd_controller::remove_expired_data;
-use cetcd_core::{InstanceId, desired::instance::Security, recorded::backup::Origin};
+use cetcd_controller::tend_kept_data;
+use cetcd_core::{
+    InstanceId,
+    desired::instance::Security,
+    recorded::backup::{Origin, timeline::ArchiveSummary},
+};
+use cetcd_rules::backups::restorable::{self, Cluster, Restorable, Sources};
 use futures::executor::block_on;
 
 use super::Counts;
@@ -39,7 +47,13 @@ pub fn run(seed: u64, flaw: PlantedFlaw, counts: &mut Counts) -> Result<(), Stri
     for name in [case, kept] {
         *counts.entry(name.to_owned()).or_default() += 1;
     }
-    scenario.check_expiry()
+    scenario.check_latest()?;
+    scenario.check_wrong_clock(seed)?;
+    if !(seed / 18).is_multiple_of(3) {
+        scenario.check_late_snapshot(case)?;
+    }
+    scenario.check_expiry()?;
+    scenario.check_latest()
 }
 
 impl State {
@@ -81,6 +95,8 @@ struct Scenario {
     schedule: Scheduler,
     id: InstanceId,
     size: u8,
+    /// The last acknowledged write that the deletion has kept.
+    kept: u64,
 }
 
 impl Scenario {
@@ -92,8 +108,15 @@ impl Scenario {
         let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
 
         let schedule = Scheduler::new(&sim).with_backup_controllers();
-        let mut scenario = Self { sim, schedule, id, size };
+        let mut scenario = Self { sim, schedule, id, size, kept: 0 };
         scenario.converge()?;
+        if seed / 54 % 2 == 1 {
+            // The policy leaves an older backup.
+            scenario.sim.pass_hours(1);
+            scenario.run_until("a snapshot is stored", |scenario| {
+                scenario.sim.state().audit.snapshots.values().any(cetcd_core::recorded::backup::Snapshot::is_verified)
+            })?;
+        }
         Ok(scenario)
     }
 
@@ -138,7 +161,7 @@ impl Scenario {
     }
 
     /// Returns the kind of copy that has every acknowledged write.
-    fn check_kept_data(&self, case: &str) -> Result<&'static str, String> {
+    fn check_kept_data(&mut self, case: &str) -> Result<&'static str, String> {
         let state = self.sim.state();
         let acknowledged = state.host.clusters.get(&self.id).map(|cluster| cluster.acknowledged);
         let (saved, quarantined) = state.kept_writes(&self.id);
@@ -146,6 +169,7 @@ impl Scenario {
         // The members that lost their data may have had the last write alone.
         let needed = if case.contains("quorum is lost") { Some(0) } else { acknowledged };
 
+        self.kept = saved.max(quarantined).min(acknowledged).unwrap_or(0);
         if saved >= acknowledged {
             Ok("kept in a snapshot")
         } else if is_faulty && quarantined >= needed {
@@ -155,21 +179,82 @@ impl Scenario {
         }
     }
 
-    fn check_expiry(&mut self) -> Result<(), String> {
-        let (world, id) = (self.sim.world(), self.id.clone());
-        let remove_expired = || block_on(remove_expired_data(&world, &id)).map_err(|error| error.to_string());
-        let before = self.sim.state().kept_writes(&id);
-        remove_expired()?;
-        if self.sim.state().kept_writes(&id) != before {
-            return Err("quarantined data is removed before it expires".to_owned());
+    fn tend_kept_data(&self) -> Result<(), String> {
+        block_on(tend_kept_data(&self.sim.world(), &self.id)).map_err(|error| error.to_string())
+    }
+
+    fn restorable(&self) -> Result<Restorable, String> {
+        let ancestry = block_on(cetcd_store::ancestry::get(self.sim.world().store.as_ref(), &self.id));
+        let cluster =
+            Cluster::new(restorable::State::Deleted).with_ancestry(ancestry.map_err(|error| error.to_string())?);
+        let state = self.sim.state();
+        let snapshots: Vec<_> = state.audit.snapshots.values().collect();
+        let archive = ArchiveSummary::default();
+        Ok(Restorable::from_sources(&Sources {
+            snapshots: &snapshots,
+            unlisted: &[],
+            archive: &archive,
+            cluster: &cluster,
+        }))
+    }
+
+    fn check_latest(&self) -> Result<(), String> {
+        let found = self.restorable()?;
+        match found.latest().map(|latest| latest.revision().unsigned_abs()) {
+            Some(revision) if revision < self.kept && !found.needs_acceptance() => {
+                Err(format!("\"latest\" has write {revision} of {}, and is not refused", self.kept))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_wrong_clock(&mut self, seed: u64) -> Result<(), String> {
+        let before = self.sim.state().kept_writes(&self.id);
+        let was_full = std::mem::replace(&mut self.sim.state().host.storage.is_full, true);
+        let hours = [720, -720][usize::from(seed % 4 < 2)];
+        for shift in [hours, -2 * hours, hours] {
+            self.sim.shift_clock_hours(shift);
+            self.schedule.crash();
+            // With full storage, this fails unless it has nothing to store.
+            self.tend_kept_data().unwrap_or_default();
+            let end = self.sim.state().now + 2000;
+            self.run_until("two seconds have passed", |scenario| scenario.sim.state().now >= end)?;
         }
 
+        self.sim.state().host.storage.is_full = was_full;
+        if self.sim.state().kept_writes(&self.id) == before {
+            Ok(())
+        } else {
+            Err("a wrong clock removes data".to_owned())
+        }
+    }
+
+    fn check_late_snapshot(&mut self, case: &str) -> Result<(), String> {
+        self.sim.state().host.storage.is_full = false;
+        // The first step stores the snapshot, and the second removes the copy.
+        self.tend_kept_data()?;
+        self.tend_kept_data()?;
+
+        let (saved, quarantined) = self.sim.state().kept_writes(&self.id);
+        if saved.max(quarantined).unwrap_or(0) < self.kept {
+            return Err("quarantined data is removed although no snapshot has it".to_owned());
+        }
+        // After a failed read, the deletion does not know what the copy has.
+        let is_known = !case.contains("failing effects") && !case.contains("quorum is lost");
+        if is_known && (saved.unwrap_or(0) < self.kept || self.restorable()?.needs_acceptance()) {
+            return Err(format!("{case}: the quarantined data does not become \"latest\""));
+        }
+        self.check_latest()
+    }
+
+    fn check_expiry(&mut self) -> Result<(), String> {
         self.sim.pass_hours(1);
-        remove_expired()?;
+        self.tend_kept_data()?;
         self.run_until("the kept data has expired", |scenario| {
             let state = scenario.sim.state();
-            let is_saved = state.audit.snapshots.values().any(|snapshot| snapshot.origin == Origin::BeforeDeletion);
-            !is_saved && state.kept_writes(&scenario.id).1.is_none()
+            let (last, older): (Vec<_>, Vec<_>) =
+                state.audit.snapshots.values().partition(|one| one.origin == Origin::BeforeDeletion);
+            last.len() <= usize::from(!older.is_empty()) && state.kept_writes(&scenario.id).1.is_none()
         })
     }
 

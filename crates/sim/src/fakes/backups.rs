@@ -193,6 +193,41 @@ impl Backups for SimBackups {
         self.effect("replay the archive of", &instance.id, apply, |_| {}).await
     }
 
+    async fn store_quarantined(
+        &self,
+        instance: &Instance,
+        from: &cetcd_backup_storage::QuarantinedMember<'_>,
+    ) -> Result<TakenSnapshot, BackupError> {
+        let late = from.late;
+        let apply = |state: &mut State| {
+            let location = state.configured_location()?;
+            let copy = state.host.quarantined.get(&instance.id).and_then(|copies| copies.get(&late.copy)).copied();
+            let data = copy.filter(|_| !state.host.storage.is_full).ok_or_else(unavailable)?;
+            let contents = Contents {
+                version: late.version.clone(),
+                cluster_id: data.cluster,
+                revision: data.index.cast_signed(),
+                keys: data.index,
+                bytes: 20_512,
+                stored_bytes: 4000,
+                sha256: String::new(),
+                position: Some(cetcd_core::recorded::backup::Position {
+                    branch: late.branch.clone(),
+                    index: data.index,
+                }),
+            };
+            state.record_snapshot(&instance.id, Write::last_in(&contents));
+            let whole = StoredSnapshot {
+                snapshot: late.snapshot.clone(),
+                contents: Some(contents.clone()),
+                at: Some(location),
+            };
+            state.host.stored.insert(key(&late.snapshot), whole);
+            Ok(TakenSnapshot { contents, location: location.to_owned(), earlier_start: None })
+        };
+        self.effect("store the quarantined data of", &instance.id, apply, |_| {}).await
+    }
+
     async fn salvage_database(
         &self,
         instance: &Instance,

@@ -606,6 +606,7 @@ impl State {
             liveness: member.tracker.as_ref().map(Tracker::liveness),
             directory: None,
             file_limit: None,
+            lacks_database: false,
         });
         let reported = self.host.kubernetes.as_ref().filter(|model| !model.has_bug(Bug::OverlooksTerminatingPods));
         let members = members.filter(|view| view.ordinal < FIRST_SOURCE_ORDINAL).map(|view| {

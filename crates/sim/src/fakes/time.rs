@@ -1,6 +1,9 @@
 //! The simulated clock, and randomness from the seed.
 
-use cetcd_core::{Clock, Entropy, InstanceId, base::clock::Boot};
+use cetcd_core::{
+    Clock, Entropy, InstanceId,
+    base::{clock::Boot, running_time::RunningTime},
+};
 use jiff::Timestamp;
 
 use crate::{Sim, sim::State};
@@ -14,6 +17,10 @@ impl Clock for SimClock {
 
     fn boot(&self) -> Option<Boot> {
         Some(Boot { id: "simulated".to_owned(), at: timestamp_at(self.0.state().host.set_by) })
+    }
+
+    fn running_time(&self) -> RunningTime {
+        RunningTime(self.0.state().now.unsigned_abs() / 1000)
     }
 }
 

@@ -31,7 +31,7 @@ use cetcd_server::{
     command::{INSTALLED_CONFIG, Installation, Output},
     inform,
     serve::{ADDRESS_FILE, CREDENTIALS_PENDING_FILE},
-    settings::Settings,
+    settings::{Settings, kept::KeptSettings},
     state::{DataDir, moved::DataDirProcesses, open_existing, shared},
     storage,
 };
@@ -59,6 +59,7 @@ const MARKER_FILE: &str = "new-host";
 /// The name prefixes of the other files that belong to a store.
 const STORE_FILE_PREFIXES: [&str; 5] =
     ["audit.", "settings.sealed", "backup-folders", ADDRESS_FILE, cetcd_server::settings::start::FILE];
+const FORMER_SETTINGS_FILE: &str = "former-settings.toml";
 const WORK_DIR_PREFIX: &str = "cetcd-new-host-";
 const UNFINISHED_MESSAGE: &str =
     "The recovery is unfinished, and the service is stopped. Fix the cause and repeat the command.";
@@ -97,7 +98,7 @@ pub fn run(
         host.require_unused()?;
         host.require_one_store(&settings, &stores, &writers, &named)?;
         host.stop_service()?;
-        host.replace_installation(options).map_err(|error| anyhow!("{error:#}\n{UNFINISHED_MESSAGE}"))?;
+        host.replace_installation(options, &settings).map_err(|error| anyhow!("{error:#}\n{UNFINISHED_MESSAGE}"))?;
     }
 
     host.start_service(is_ready)?;
@@ -279,7 +280,7 @@ impl<'a> NewHost<'a> {
         processes.stop().map(drop)
     }
 
-    fn replace_installation(&self, options: Options) -> Result<()> {
+    fn replace_installation(&self, options: Options, settings: &Settings) -> Result<()> {
         let key = MasterKey::load_operator_provided(&self.key)?;
         let user = match &self.package {
             Some(package) => Some(package.prepare_data_dir()?),
@@ -295,8 +296,31 @@ impl<'a> NewHost<'a> {
         let options = Options { config: Some(self.settings_file().to_owned()), key: None, ..options };
         let installation = self.installation();
         user::run_as(user.as_ref(), || {
-            runtime()?.block_on(super::recover_once(&installation, options, None, false)).map(drop)
+            let runtime = runtime()?;
+            runtime.block_on(super::recover_once(&installation, options, None, false))?;
+            if let Err(error) = runtime.block_on(self.save_former_settings(settings)) {
+                inform!(self.ui, "warning: the lost host's settings could not be saved: {error:#}");
+            }
+            Ok(())
         })
+    }
+
+    /// Writes the settings that the recovered store has kept to a private file, and names those that differ.
+    async fn save_former_settings(&self, settings: &Settings) -> Result<()> {
+        let state = open_existing(&self.dir).await?;
+        let kept = KeptSettings::read(state.store.as_ref(), &state.sealer).await;
+        state.close().await?;
+        let Some(kept) = kept? else { return Ok(()) };
+
+        let file = self.dir.join(FORMER_SETTINGS_FILE);
+        write_private(&file, kept.toml.as_bytes()).with_context(|| format!("cannot write {}", file.display()))?;
+        inform!(self.ui, "Saved the lost host's settings as {}. None of them was applied.", file.display());
+
+        let keys: Vec<String> = kept.keys_that_differ(settings)?.into_iter().collect();
+        if !keys.is_empty() {
+            inform!(self.ui, "warning: these settings differ from the lost host's: {}", keys.join(", "));
+        }
+        Ok(())
     }
 
     /// Leaves the data directory with the saved key and no store. A service refuses to start on that.

@@ -174,8 +174,15 @@ spec:
                 backup:
                   description: The schedule and retention of the default backup policy.
                   type: object
+                  x-kubernetes-validations:
+                    - {rule: "!has(self.timeOfDay) || (has(self.intervalSeconds) && self.intervalSeconds % 86400 == 0)", message: timeOfDay needs an intervalSeconds of whole days}
                   properties:
                     intervalSeconds: {type: integer, minimum: 60, maximum: 31536000}
+                    timeOfDay:
+                      description: When the backup runs, such as "02:30" in UTC or "02:30 Asia/Shanghai".
+                      type: string
+                      maxLength: 80
+                      pattern: ^([01]?[0-9]|2[0-3]):[0-5][0-9]( [A-Za-z0-9_+/-]+)?$
                     keepLast: {type: integer, minimum: 1, maximum: 1000}
                     keepHourly: {type: integer, minimum: 0, maximum: 1000}
                     keepDaily: {type: integer, minimum: 0, maximum: 1000}

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use cetcd_server::settings::Settings;
-use cetcd_store_admin::claim::{self, PendingClaim};
+use cetcd_store_admin::claim::PendingClaim;
 use serde_json::json;
 
 use crate::{Global, confirm, output::inform};
@@ -25,7 +25,7 @@ pub struct Claim {
 
 pub(super) fn run(global: &Global, options: &Claim) -> Result<()> {
     let settings = global.settings(options.config.as_deref())?;
-    claim::as_service_user(&global.data_dir(), || {
+    cetcd_store_admin::user::as_service_user(&global.data_dir(), || {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         runtime.block_on(Box::pin(list_or_claim(global, options, &settings)))
     })

@@ -1,6 +1,10 @@
 //! Makes room for a scheduled snapshot in a backup folder. [`cetcd_rules::backups::space`] makes the decisions.
 
+use std::time::Duration;
+
+use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_core::{
+    Instance,
     desired::policy::Policy,
     observed::Observed,
     recorded::backup::Snapshot,
@@ -9,7 +13,7 @@ use cetcd_core::{
         reason::Fact,
     },
 };
-use cetcd_rules::backups::space::{SnapshotAttempt, SpaceDecision, restore_bytes};
+use cetcd_rules::backups::space::{DefaultArchive, SnapshotAttempt, SpaceDecision, restore_bytes};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},
@@ -23,6 +27,8 @@ use crate::{
 
 /// Keeps one transaction within the limits of a store in etcd.
 const MAX_DELETIONS_PER_TXN: usize = 32;
+const CUT_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_CUT_POLLS: usize = 20;
 
 impl BackupController {
     /// Returns whether the snapshot can be taken now. Otherwise a record has changed, and the planner decides again.
@@ -47,20 +53,22 @@ impl BackupController {
         let is_first_since = |at| snapshots.iter().all(|one| !one.is_good() || one.taken_at() <= at);
         let follows_restore = seen.status.restored.as_ref().is_some_and(|restored| is_first_since(restored.at));
         let reserved = restore_bytes(&instance.value.spec, database_bytes).max(folder.largest_restore);
+        let meta = &instance.value.spec.meta;
         let attempt = SnapshotAttempt {
             policy: &policy.value,
             snapshots: &snapshots,
             folder: &folder,
             database_bytes,
             restore_bytes: if folder.is_shared && !follows_restore { reserved } else { 0 },
-            has_archive: instance.value.spec.meta.archive_days.is_some(),
+            has_archive: meta.archive_days.is_some() && !meta.has_default_archive_limit(),
             is_retry: snapshot.value.attempts > 0,
             holds_retention: seen.is_retention_suspended(&snapshots),
             spared: &seen.objects_exempt_from_retention(&snapshots),
+            running_time: self.world.clock.running_time(),
         };
 
         match attempt.decide(self.now()) {
-            SpaceDecision::Take => Ok(true),
+            SpaceDecision::Take => self.shrink_default_archive(&instance.value, &attempt).await.map(|()| true),
             SpaceDecision::Reserved { needed } => {
                 let reason = Fact::SpaceKeptForRestore { needed, free: folder.free };
                 record_refused_attempt(&self.world, snapshot.clone(), reason.english()).await?;
@@ -78,6 +86,35 @@ impl BackupController {
                 Ok(false)
             }
         }
+    }
+
+    /// Sets the size to which the default archive is held, and gives the archive a few seconds to drop its oldest moments.
+    async fn shrink_default_archive(&self, instance: &Instance, attempt: &SnapshotAttempt<'_>) -> Result<()> {
+        let Some(archives) = self.world.archive.as_ref().filter(|_| instance.spec.meta.has_default_archive_limit())
+        else {
+            return Ok(());
+        };
+        let is_in_folder =
+            |record: &ArchiveRecord| record.locations.iter().all(|place| place.name == attempt.folder.location);
+        let Some(record) = archives.cached_record(instance).filter(is_in_folder) else { return Ok(()) };
+        let Some(max_bytes) = record.chosen_max_bytes() else { return Ok(()) };
+
+        let stored_bytes = record.stored_bytes();
+        let limit = attempt.archive_limit(DefaultArchive { stored_bytes, max_bytes, squeezed_to: record.squeezed_to });
+        if limit == record.squeezed_to {
+            return Ok(());
+        }
+        record::update(self.world.store.as_ref(), &self.id, |record| record.squeezed_to = limit).await?;
+
+        let is_too_large = || {
+            archives.cached_record(instance).is_some_and(|now| {
+                limit.is_some_and(|limit| now.stored_bytes() > limit) && now.scan.bytes >= record.scan.bytes
+            })
+        };
+        for _ in (0..MAX_CUT_POLLS).take_while(|_| is_too_large()) {
+            tokio::time::sleep(CUT_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Marks `surplus` for deletion, unless the facts have changed while `successor` was read.

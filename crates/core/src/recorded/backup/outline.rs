@@ -145,6 +145,6 @@ impl Outline {
     /// The most recent outline among the snapshots of one instance.
     pub fn newest<'a>(snapshots: impl IntoIterator<Item = &'a super::Snapshot>) -> Option<&'a Self> {
         let outlined = snapshots.into_iter().filter(|snapshot| snapshot.outline.is_some());
-        outlined.max_by_key(|snapshot| snapshot.taken_at())?.outline.as_deref()
+        outlined.max_by_key(|snapshot| snapshot.sort_key())?.outline.as_deref()
     }
 }

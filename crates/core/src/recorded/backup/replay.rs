@@ -53,3 +53,14 @@ pub struct Replayed {
     #[serde(default)]
     pub failed_check: Option<usize>,
 }
+
+/// A member's data in one file, as a [`Replay`] takes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ExportedData {
+    /// The size of the database at the start of the file.
+    pub database_bytes: u64,
+    /// The number of entries that follow it.
+    pub entries: u64,
+    /// The last Raft index that the database or the WAL has.
+    pub last_index: u64,
+}

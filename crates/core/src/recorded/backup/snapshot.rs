@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{MemoryShortage, Moment, Outline, Policy, Position, Trouble, stored_origin::StoredOrigin};
 use crate::{
-    Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status, recorded::lineage::Branch, security::grantor::Grantor,
+    Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status,
+    base::running_time::{Expiry, RunningTime},
+    recorded::lineage::Branch,
+    security::grantor::Grantor,
 };
 
 /// A snapshot that is requested, running or stored. It outlives its instance.
@@ -111,9 +114,15 @@ pub struct Snapshot {
     /// Whether it is the safety backup of a restore that never finished. Nothing has then replaced its data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restore_abandoned: bool,
-    /// When it is deleted. Only a snapshot that a deletion took by itself has this, once the instance is gone.
+    /// The earliest time at which it is deleted. Only a snapshot that a deletion or a copy took by itself has this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
+    /// The running time before which it neither expires nor loses its protection as an only copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_expiry: Option<RunningTime>,
+    /// Whether it was taken only to create a new instance from it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_copy: bool,
     /// Whether its data comes from the archive and not from a member. Such a snapshot says nothing about the cluster's
     /// present state or about scheduled backups. See `docs/design/archive.md#a-moment-as-a-snapshot`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -162,7 +171,7 @@ pub enum Origin {
     BeforeHibernation,
     /// A final snapshot of a deletion.
     BeforeDeletion,
-    /// The node of the only member was cordoned.
+    /// A member was about to stop and might not return: its node was cordoned, or its database file was deleted.
     BeforeDrain,
     /// It was uploaded, and the instance was created from it. Only a request removes it.
     Import,
@@ -288,6 +297,8 @@ impl Snapshot {
             final_for: None,
             restore_abandoned: false,
             expires_at: None,
+            running_expiry: None,
+            for_copy: false,
             rebuilt: false,
             adopted: false,
             moment: None,
@@ -435,6 +446,17 @@ impl Snapshot {
         self.refusal = Some(Refusal { at: now, times, reason });
     }
 
+    /// Its expiry, if it has one.
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.expires_at.map(|at| Expiry { at, running: self.running_expiry })
+    }
+
+    /// Replaces its expiry.
+    #[must_use]
+    pub fn with_expiry(self, expiry: Option<Expiry>) -> Self {
+        Self { expires_at: expiry.map(|expiry| expiry.at), running_expiry: expiry.and_then(|one| one.running), ..self }
+    }
+
     /// Whether retention neither deletes it nor counts it, whatever its origin.
     pub fn is_exempt_from_retention(&self) -> bool {
         self.rebuilt || self.adopted
@@ -474,6 +496,11 @@ impl Snapshot {
             contents.position.as_ref().map(|position| (position.branch.number, contents.revision, position.index))
         };
         (self.contents.as_ref().and_then(place), self.taken_at(), &self.name)
+    }
+
+    /// A sort key for lists. Like [`sort_key`](Self::sort_key), but a snapshot that is still to be taken is the newest.
+    pub fn listing_key(&self) -> impl Ord {
+        (self.is_unfinished(), self.sort_key())
     }
 
     /// When the next attempt may start. One that a crash interrupted is retried at once.

@@ -22,6 +22,9 @@ pub struct StorageHealth {
     /// Set while the service keeps its backups apart from those of the service that it may be a clone of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_clone: Option<PossibleClone>,
+    /// Since when the service, recovered from a copy of its store, has run without its former alert receivers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receiver_lost_at: Option<Timestamp>,
 }
 
 /// A service that may be a clone, and so has yielded `backup.url` to the other service.

@@ -6,7 +6,10 @@ use super::{Branch, Loss, detection::Fall};
 use crate::{
     Instance, Status,
     desired::instance::Moment,
-    recorded::backup::{Snapshot, timeline::is_fed_by_watch},
+    recorded::{
+        backup::{Snapshot, timeline::is_fed_by_watch},
+        deletion::UnsavedData,
+    },
 };
 
 /// Older decisions are dropped. They matter only if every later backup is gone.
@@ -21,6 +24,9 @@ pub struct Ancestry {
     /// The loss that the owner had not accepted when the instance was deleted or detached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_loss: Option<LastLoss>,
+    /// The newest data of the deleted instance, if its deletion could store no snapshot of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsaved: Option<UnsavedData>,
 }
 
 /// A loss of writes whose status was deleted.
@@ -174,6 +180,9 @@ impl Ancestry {
             self.add(decision.clone());
         }
         self.last_loss = self.last_loss.take().or_else(|| other.last_loss.clone());
+        let copies = self.unsaved.take().into_iter().chain(other.unsaved.clone());
+        self.unsaved =
+            copies.rev().max_by_key(|one| (one.branch, one.end.map(|end| end.index), one.stored_as.is_some()));
     }
 
     /// The branches that the decisions chose. They may have no copy yet.

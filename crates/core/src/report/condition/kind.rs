@@ -360,6 +360,13 @@ conditions! {
         advice: "The service could not list, write, read or delete a test object, or could not upload a copy of its metadata store. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears when the probe and the upload succeed. If the reason says only that this service may be a clone, the storage works: follow that reason instead."
             / "服务无法列出、写入、读取或删除测试对象，或无法上传元数据存储的副本。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭证正确。探测和上传都成功后，该状况会自动解除。若原因只是此服务可能是克隆，则存储本身正常，请按该原因中的说明处理。",
     }
+    /// A service that was recovered from a copy of its store still has an alert receiver, if it had one.
+    AlertReceiverKept {
+        Warning, alert: "EtcdAlertReceiverLost", next: Doctor, traits: [Hibernated, Optional],
+        trouble: "alerts have no receiver since the recovery" / "恢复之后告警没有接收方",
+        advice: "Nobody is told about faults. Set `alerts.webhooks` or `alerts.alertmanager`, and restart the service. `cetcd store recover --new-host` has saved the former settings as `former-settings.toml` in the data directory. To do without alerts, set `alerts.webhooks = []`."
+            / "出现故障时不会通知任何人。请设置 `alerts.webhooks` 或 `alerts.alertmanager`，然后重启服务。`cetcd store recover --new-host` 已将原先的设置保存为数据目录中的 `former-settings.toml`。若不需要告警，请设置 `alerts.webhooks = []`。",
+    }
     /// New writes reach the WAL archive.
     ArchiveCurrent {
         Warning, alert: "EtcdArchiveBehind", next: ArchiveStatus, traits: [MayFollowOutage, BackupLag],

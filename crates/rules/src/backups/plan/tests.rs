@@ -30,6 +30,9 @@ fn plan(policies: &[Policy], snapshots: &[Snapshot], now: i64) -> Next {
             before_change: CHANGE,
             holds_retention: false,
             unconfirmed: &[],
+            has_kept_archive: false,
+            running_time: cetcd_core::base::running_time::RunningTime::default(),
+            final_retention: jiff::SignedDuration::from_hours(1),
         },
         at(now),
     )
@@ -148,6 +151,9 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
             before_change: CHANGE,
             holds_retention: false,
             unconfirmed: &[],
+            has_kept_archive: false,
+            running_time: cetcd_core::base::running_time::RunningTime::default(),
+            final_retention: jiff::SignedDuration::from_hours(1),
         };
         next_step(&observation, at(5000))
     };
@@ -236,6 +242,9 @@ impl World {
                 self.snapshots.iter_mut().filter(|s| s.name == name).for_each(|s| s.deleting = true);
             }
             Next::Delete { name } => self.snapshots.retain(|snapshot| snapshot.name != name),
+            Next::RecordRunningExpiry { name, until } => {
+                self.snapshots.iter_mut().filter(|s| s.name == name).for_each(|s| s.running_expiry = Some(until));
+            }
             Next::Begin { policy, slot, name } => {
                 assert!(self.snapshots.iter().all(|s| s.name != name), "{name} is there already");
                 let open = self.snapshots.iter().filter(|s| s.is_unfinished() && s.policy() == Some(&policy)).count();
@@ -337,6 +346,9 @@ fn hibernation_takes_no_snapshot_and_keeps_the_stored_ones() {
             before_change: CHANGE,
             holds_retention: false,
             unconfirmed: &[],
+            has_kept_archive: false,
+            running_time: cetcd_core::base::running_time::RunningTime::default(),
+            final_retention: jiff::SignedDuration::from_hours(1),
         };
         next_step(&observation, at(1_000_000_000))
     };
@@ -366,6 +378,9 @@ fn held_retention_collects_nothing() {
             hibernating: false,
             holds_retention,
             unconfirmed: &[],
+            has_kept_archive: false,
+            running_time: cetcd_core::base::running_time::RunningTime::default(),
+            final_retention: jiff::SignedDuration::from_hours(1),
             policies: &policies,
             snapshots: &snapshots,
             before_change: CHANGE,
@@ -378,8 +393,9 @@ fn held_retention_collects_nothing() {
 
 #[test]
 fn only_the_final_snapshot_of_a_deleted_instance_expires() {
-    let snapshots =
-        [stored_snapshot("p", 100), Snapshot { expires_at: Some(at(500)), ..stored_snapshot("final", 200) }];
+    let uncounted = Snapshot { expires_at: Some(at(500)), ..stored_snapshot("final", 200) };
+    let counted = Snapshot { running_expiry: Some(RunningTime(0)), ..uncounted.clone() };
+    let snapshots = [stored_snapshot("p", 300), counted];
     let deleted = Observation {
         instance: &id(),
         born: at(0),
@@ -390,7 +406,13 @@ fn only_the_final_snapshot_of_a_deleted_instance_expires() {
         before_change: "",
         holds_retention: false,
         unconfirmed: &[],
+        has_kept_archive: false,
+        running_time: cetcd_core::base::running_time::RunningTime::default(),
+        final_retention: jiff::SignedDuration::from_hours(1),
     };
     assert_eq!(next_step(&deleted, at(499)), Next::Wait { until: Some(at(500)) });
     assert_eq!(next_step(&deleted, at(500)), Next::Expire { name: "final-200".to_owned() });
+
+    let count = Next::RecordRunningExpiry { name: "final-200".to_owned(), until: RunningTime(3600) };
+    assert_eq!(next_step(&Observation { snapshots: &[uncounted], ..deleted }, at(500)), count);
 }

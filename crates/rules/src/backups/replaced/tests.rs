@@ -103,6 +103,10 @@ proptest! {
         if restored.auth_enabled && !kept.roles.contains_key(ROOT) {
             table.roles.remove(ROOT);
         }
+        // The permissions of the role root have no effect.
+        for one in [&mut table, &mut expected] {
+            one.roles.entry(ROOT.to_owned()).and_modify(Vec::clear);
+        }
         prop_assert_eq!(table, expected);
     }
 }

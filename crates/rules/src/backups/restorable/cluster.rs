@@ -58,6 +58,17 @@ pub struct Cluster {
     pub unsaved: Option<(u32, i64)>,
     /// The ID of the cluster that an unfinished restore is replacing.
     pub being_replaced: Option<u64>,
+    /// The quarantined data of a deleted instance.
+    pub kept_copy: Option<KeptCopy>,
+}
+
+/// The quarantined data of a deleted instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeptCopy {
+    /// Where it is.
+    pub place: String,
+    /// Set while a snapshot is to be made of it: the error of the last attempt, or empty before that.
+    pub snapshot_error: Option<String>,
 }
 
 impl Cluster {
@@ -74,6 +85,7 @@ impl Cluster {
             final_revision: None,
             unsaved: None,
             being_replaced: None,
+            kept_copy: None,
         }
     }
 

@@ -3,7 +3,7 @@
 use cetcd_core::recorded::backup::timeline::VersionAbsence;
 use cetcd_text::{Text, text};
 
-use super::{Omission, OmissionCause, Restorable, RestorePoint, State};
+use super::{KeptCopy, Omission, OmissionCause, Restorable, RestorePoint, State};
 
 impl RestorePoint {
     /// Names the data and where it is.
@@ -36,6 +36,7 @@ impl Omission {
             OmissionCause::LaterWrites(_)
             | OmissionCause::FinalWrites(_)
             | OmissionCause::Uploading
+            | OmissionCause::Quarantined(_)
             | OmissionCause::Unsaved { .. } => "later_writes",
         }
     }
@@ -99,6 +100,27 @@ impl Omission {
                 "Member {ordinal} has an intact database at revision {revision}, which is being saved as a snapshot. Try again shortly. Saving it needs writable backup storage and disk space for one copy. If it fails, `cetcd status` shows why. Fix that cause, and cetcd retries.",
                 "成员 {ordinal} 有完好的数据库（修订版本 {revision}），正在保存为快照。请稍后重试。保存需要可写的备份存储，以及足够容纳一份副本的磁盘空间。若保存失败，可用 `cetcd status` 查看原因；排除后 cetcd 会自动重试。"
             ),
+            OmissionCause::Quarantined(None) => text!(
+                "The deletion could store no snapshot of the last writes, and their quarantined copy is gone.",
+                "删除实例时未能为最后的写入保存快照，其隔离副本也已不存在。"
+            ),
+            OmissionCause::Quarantined(Some(KeptCopy { place, snapshot_error: None })) => text!(
+                "The last writes may be only in the data that the deletion quarantined in {place}. `cetcd list --deleted` shows how to import it.",
+                "最后的写入可能只存在于删除实例时隔离到 {place} 的数据中。`cetcd list --deleted` 会显示导入这些数据的方法。"
+            ),
+            OmissionCause::Quarantined(Some(KeptCopy { place, snapshot_error: Some(error) })) => {
+                let error = error.trim_end_matches('.');
+                let failure = if error.is_empty() {
+                    text!("", "")
+                } else {
+                    text!(" The last attempt failed: {error}.", "上一次尝试失败：{error}。")
+                };
+                text!(
+                    [failure],
+                    "The last writes may be only in the data that the deletion quarantined in {place}. cetcd stores it as a snapshot as soon as backup storage is writable and the disk has room. Try again then.{failure}",
+                    "最后的写入可能只存在于删除实例时隔离到 {place} 的数据中。一旦备份存储可写且磁盘空间足够，cetcd 就会把它保存为快照，请届时重试。{failure}"
+                )
+            }
             OmissionCause::LaterWrites(revision) => text!(
                 "The cluster reached revision {revision}, and no backup has those last writes.",
                 "集群曾达到修订版本 {revision}，最后这些写入不在任何备份中。"

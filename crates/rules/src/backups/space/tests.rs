@@ -72,6 +72,7 @@ impl Disk {
             restore_bytes: restore_bytes(&instance(1).spec, bytes),
             has_archive: self.archive_reserve.is_some(),
             is_retry: false,
+            running_time: cetcd_core::base::running_time::RunningTime::default(),
             holds_retention: self.holds_retention,
             spared: &self.spared,
         };

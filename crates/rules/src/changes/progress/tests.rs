@@ -50,6 +50,7 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        running_time: cetcd_core::base::running_time::RunningTime::default(),
         budget: None,
         comparisons: Vec::new(),
         intact_databases: Vec::new(),

@@ -302,3 +302,10 @@ fn next_step_restores_lost_writes_if_a_backup_has_them() {
     status.history.fall = serde_json::from_value(fall).expect("a fall");
     assert_eq!(step(&status, &["later", "p-100"], Some(600)), Some(restore(Some("p-100"))));
 }
+
+#[test]
+fn restore_after_the_loss_of_all_members_is_the_step_for_an_earlier_rollback_too() {
+    let lost = sample("DataLost").expect("a sample");
+    let advice = lost.situation(&["daily"], RestoreOutlook::default()).advice().expect("a cause");
+    assert!((advice.entry.explains)(ConditionKind::HistoryKept));
+}

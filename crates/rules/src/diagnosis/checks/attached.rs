@@ -114,7 +114,7 @@ fn replace_note(all: &mut [Condition], kind: ConditionKind, is_note: fn(&Fact) -
 /// counts only while its size is near the size in use: otherwise a compaction or many writes have followed.
 fn history_fact(inputs: &Inputs<'_>, surveyed: &SurveyResult<'_>) -> Option<Fact> {
     let taken = surveyed.snapshots.iter().filter(|one| one.contents.is_some() && !one.rebuilt);
-    let latest = taken.max_by_key(|one| one.taken_at())?;
+    let latest = taken.max_by_key(|one| one.sort_key())?;
     let contents = latest.contents.as_ref().filter(|contents| contents.cluster_id == surveyed.attachment.cluster_id)?;
     let keys = latest.live_keys?;
 

@@ -58,6 +58,9 @@ pub fn check_healthy(evidence: &Evidence<'_>) -> Finding {
     let slow: Reason = slow.into_iter().flat_map(|member| cause(member).into_facts()).collect();
     let reason =
         describe_members_down(down, survivors, status.members.len()).and(slow).and(missing_members_fact(inputs));
+    let without_database = observed.members.iter().filter(|member| member.lacks_database);
+    let reason = reason
+        .and(without_database.map(|member| Fact::DatabaseFileGone { ordinal: member.ordinal }).collect::<Reason>());
     Finding::from_problems(add_unnamed_faults(status, reason))
         .with_severity(is_quorum_doomed(status, observed, cluster_id).then_some(Severity::Critical))
 }

@@ -39,7 +39,12 @@ fn members_that_should_restart_go_on_while_none_can_be_spared() {
 fn quarantined_data_is_removed_once_its_time_is_over() {
     let mut world = well(3);
     let name = "20200101T000000Z-1".to_owned();
-    world.1.quarantined = vec![Quarantined { name: name.clone(), since: at(0), is_last_copy: false }];
+    world.1.quarantined = vec![Quarantined {
+        name: name.clone(),
+        since: at(0),
+        running_since: Some(cetcd_core::base::running_time::RunningTime(0)),
+        is_last_copy: false,
+    }];
     world.2.quarantine.names = Some(vec![name.clone()]);
     assert_eq!(decision(&world).step, Step::Act(Action::DropQuarantined { name }));
 }

@@ -473,3 +473,13 @@ fn lossless_recovery_does_not_wait_for_the_archive() {
     let step = state.given().plan(&instance, &status, &observed, at(NOW + 3600));
     assert!(matches!(&step, Step::Act(Action::BeginRecovery { from }) if !from.may_trail_archive), "{step:?}");
 }
+
+#[test]
+fn former_member_in_a_restored_database_is_no_lost_voter() {
+    let (_, status, mut observed) = loss(&[Kind::Left(7)]).build();
+    let peers = &mut observed.survivor_states[0].peers;
+    peers.insert(0, cetcd_core::observed::Peer { id: 99, ..peers[0].clone() });
+
+    let found = crate::cluster::quorum_loss::assess(&status, &observed, crate::testing::at(1000)).unwrap();
+    assert_eq!((found.voters, found.is_permanent()), (1, false));
+}

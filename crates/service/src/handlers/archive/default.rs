@@ -14,13 +14,21 @@ use super::watched::append_to_error;
 use crate::{Context, Service};
 
 /// Explains why an instance has no archive, unless that was its owner's choice.
-pub(super) fn describe_obstacle(instance: &Instance) -> Option<Text> {
-    let (en, zh) = instance.spec.meta.archive_off_because()?.cause();
+pub(super) async fn describe_obstacle(service: &Service, instance: &Instance) -> Option<Text> {
+    let obstacle = instance.spec.meta.archive_off_because()?;
+    let (en, zh) = obstacle.cause();
     let id = &instance.id;
-    Some(text!(
-        "The archive is off, because {en}. Once that is solved, run `cetcd archive enable {id}`.",
-        "归档未开启，原因是{zh}。解决后请执行 `cetcd archive enable {id}`。"
-    ))
+    Some(if service.has_obstacle_gone(instance, obstacle).await {
+        text!(
+            "The archive was left off for a cause that has gone. To turn it on, run `cetcd archive enable {id}`.",
+            "归档此前未能开启，其原因现已消除。如需开启，请执行 `cetcd archive enable {id}`。"
+        )
+    } else {
+        text!(
+            "The archive is off, because {en}. Once that is solved, run `cetcd archive enable {id}`.",
+            "归档未开启，原因是{zh}。解决后请执行 `cetcd archive enable {id}`。"
+        )
+    })
 }
 
 /// The effect of a request that turns a new instance's archive on or off.
@@ -80,6 +88,19 @@ impl Service {
         meta.archive_days = days.filter(|_| limit.is_ok());
         if !inherits_limit {
             meta.archive_max_mib = limit.ok().flatten();
+        }
+    }
+
+    /// Whether the archive could be turned on now. This makes no request to a bucket, so a refusal counts as lasting.
+    async fn has_obstacle_gone(&self, instance: &Instance, obstacle: Obstacle) -> bool {
+        let Some(archives) = self.storage.archives().filter(|_| self.archiver_obstacle(&instance.spec).is_none())
+        else {
+            return false;
+        };
+        let bucket = bucket_for_requests(instance, &self.view.policies_of(&instance.id));
+        match archives.disk(bucket.as_deref()).await {
+            Some(disk) => disk.default_limit_mib().is_ok(),
+            None => !matches!(obstacle, Obstacle::UploadRefused | Obstacle::DeletionRefused),
         }
     }
 

@@ -13,13 +13,14 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
+    base::running_time::Now,
     desired::task::TaskKind,
     recorded::{
         backup::{Snapshot, SnapshotState},
         lineage::ancestry::Ancestry,
     },
 };
-use cetcd_rules::backups::{restorable::RestorePoint, retention};
+use cetcd_rules::backups::{expiry::Backups, restorable::RestorePoint, retention};
 use cetcd_store::{
     Txn,
     records::{self, Record},
@@ -36,6 +37,7 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
         context: &Context,
         request: DescribeEtcdDeletedInstancesRequest,
     ) -> Result<DescribeEtcdDeletedInstancesResponse, Error> {
+        let now = self.present(context);
         let shown = |id: InstanceId| {
             let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
             let found = context
@@ -43,7 +45,9 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
                 .then(|| self.restorable_from_records(&id))?;
             let data = self.view.kept_data(&id);
             let name = self.view.last_outline(&id).map(|outline| outline.name);
-            let expiries = snapshots.iter().filter_map(|snapshot| snapshot.expires_at);
+            let stored: Vec<&Snapshot> = snapshots.iter().map(Arc::as_ref).collect();
+            let backups = self.expiring_backups(&id, &stored);
+            let expiries = stored.iter().filter(|one| !one.for_copy).filter_map(|one| backups.kept_until(one, now));
             let tasks = self.view.tasks_of_instance(&id);
             let deletion =
                 tasks.iter().find(|task| matches!(task.kind, TaskKind::DeleteInstance | TaskKind::ReleaseInstance));
@@ -51,10 +55,11 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
                 deleted_at: deletion.map(|task| lookup::format_api_time(task.updated_at)),
                 name: name.or_else(|| data.as_ref().map(|data| data.instance.spec.meta.name.clone())),
                 kept_until: expiries
-                    .chain(data.as_ref().map(|data| data.expires_at))
+                    .chain(data.as_ref().map(|data| data.expiry().expected_at(now)))
                     .max()
                     .map(lookup::format_api_time),
                 quarantined_in: data.as_ref().map(|data| data.place.clone()),
+                quarantine_steps: Some(data.as_ref().map_or_default(|data| data.steps.clone())),
                 quarantine_msg: data.map_or_default(|data| context.language.select(data.reason.text())),
                 restore: self.restore_step(&id, &found).map(to_api_restore_step),
                 last_backup_at: found.newest.map(|newest| lookup::format_api_time(newest.time())),
@@ -122,6 +127,16 @@ pub(crate) struct SnapshotListing {
 }
 
 impl Service {
+    /// The time of the request, with the service's running time.
+    pub(super) fn present(&self, context: &Context) -> Now {
+        Now { clock: context.now, running: self.clock.running_time() }
+    }
+
+    /// The backups that decide when one of an instance's `snapshots` expires.
+    pub(super) fn expiring_backups<'a>(&self, id: &InstanceId, snapshots: &'a [&'a Snapshot]) -> Backups<'a> {
+        Backups { snapshots, has_archive: self.view.kept_archive(id).is_some() }
+    }
+
     /// Lists every bucket that the instance uses or has used.
     pub(super) async fn list_snapshots(&self, instance: &Instance) -> SnapshotListing {
         let (policies, recorded) = (self.view.policies_of(&instance.id), self.view.snapshots_of(&instance.id));

@@ -8,11 +8,10 @@ use cetcd_api::{
 use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_core::InstanceId;
 use cetcd_store::{
-    Store, Txn,
+    Txn,
     kept_data::{self, KeptData},
     records::{self, Record},
 };
-use jiff::Timestamp;
 
 use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::parse_instance_id};
 
@@ -22,23 +21,29 @@ impl Handler<DeleteEtcdBackups> for Service {
         context: &Context,
         request: DeleteEtcdBackupsRequest,
     ) -> Result<DeleteEtcdBackupsResponse, Error> {
-        let snapshots = self.visible_snapshots(context, &request.instance_id)?;
+        self.visible_snapshots(context, &request.instance_id)?;
         let id = parse_instance_id(&request.instance_id)?;
         context.require_effect(Effect::DELETES_ALL_BACKUPS, &context.instance_resource(id.as_str()))?;
         if self.view.instance(&id).is_some() {
             return Err(not_deleted_error(&id));
         }
 
+        // After this, the quarantined data cannot become another snapshot.
+        self.expire_kept_data(&id).await?;
+
         // The newest data goes last, so that an interrupted request leaves no older data as the latest.
-        for snapshot in snapshots.iter().rev() {
-            self.mark_for_deletion(&id, &snapshot.name).await?;
+        let found = records::snapshots(self.store.as_ref(), &id).await;
+        let mut snapshots = found.map_err(|error| store_error("read the snapshots", &error))?;
+        snapshots.retain(|one| one.value.account == *context.account && one.value.region == *context.region);
+        snapshots.sort_by(|a, b| a.value.sort_key().cmp(&b.value.sort_key()));
+        for snapshot in snapshots {
+            self.mark_for_deletion(&id, &snapshot.value.name).await?;
         }
         if self.view.kept_archive(&id).is_some() {
             let discard = |record: &mut ArchiveRecord| record.is_discarded = !record.locations.is_empty();
             let marked = record::update(self.store.as_ref(), &id, discard).await;
             marked.map_err(|error| store_error("delete an archive", &error))?;
         }
-        self.expire_kept_data(&id).await?;
         Ok(DeleteEtcdBackupsResponse {})
     }
 }
@@ -57,13 +62,13 @@ impl Service {
 
     async fn expire_kept_data(&self, id: &InstanceId) -> Result<(), Error> {
         let key = kept_data::key(id);
-        let found = self.store.get(&key).await.map_err(|error| store_error("read a record", &error))?;
-        let Some(entry) = found else { return Ok(()) };
-        let kept = records::decode::<KeptData>(&entry).map_err(|error| store_error("read a record", &error))?.value;
-
-        // If the controller removes the record meanwhile, it only repeats its clean-up.
-        let expired = KeptData { expires_at: Timestamp::UNIX_EPOCH, ..kept };
-        self.commit(Txn::new().put(key, records::encode(&expired))).await.map(drop)
+        self.retry_on_conflict(id.as_str(), || async {
+            let found = records::get::<KeptData>(self.store.as_ref(), &key).await;
+            let Some(kept) = found.map_err(|error| store_error("read a record", &error))? else { return Ok(Some(())) };
+            let txn = Txn::new().replace(&key, records::encode(&kept.value.given_up()), kept.revision);
+            Ok(self.commit(txn).await?.then_some(()))
+        })
+        .await
     }
 }
 

@@ -52,12 +52,15 @@ impl Handler<DescribeEtcdBackups> for Service {
         );
         let instance = self.find_instance(context, &request.instance_id);
         let stored_policies = instance.as_ref().map_or_else(Vec::new, |instance| self.view.policies_of(&instance.id));
+        let now = self.present(context);
+        let stored: Vec<&Snapshot> = all.iter().map(Arc::as_ref).collect();
         let backups = page.map(|snapshot| {
+            let expires_at = self.expiring_backups(&snapshot.instance, &stored).kept_until(&snapshot, now);
             let others = all.iter().map(Arc::as_ref);
-            let kept = only_copy::protection(&snapshot, others, stored_policies.iter().map(Arc::as_ref), context.now);
+            let kept = only_copy::protection(&snapshot, others, stored_policies.iter().map(Arc::as_ref), now);
             // Retention deletes nothing of a deleted instance.
             let kept = kept.filter(|_| instance.is_some());
-            to_api_backup(&snapshot, self.storage.transfer_progress(&snapshot.object), kept)
+            to_api_backup(&snapshot, self.storage.transfer_progress(&snapshot.object), kept, expires_at)
         });
         let backups = backups.collect();
         let policies = instance.as_ref().map_or_else(Vec::new, |instance| {
@@ -118,12 +121,18 @@ fn state_name(snapshot: &Snapshot) -> &str {
     }
 }
 
-fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kept: Option<OnlyCopy>) -> EtcdBackup {
+fn to_api_backup(
+    snapshot: &Snapshot,
+    transferred: Option<TransferProgress>,
+    kept: Option<OnlyCopy>,
+    expires_at: Option<Timestamp>,
+) -> EtcdBackup {
     let kept_for = kept.map(|kept| match kept.reason {
         only_copy::Reason::KeysVanished => "keys_vanished",
         only_copy::Reason::ReplacedWrites => "replaced_writes",
     });
     let origin = match snapshot.origin {
+        Origin::Manual if snapshot.for_copy => "copy",
         Origin::Manual => "manual",
         Origin::Policy { .. } => "policy",
         Origin::BeforeUpgrade { .. } => "before_upgrade",
@@ -172,8 +181,10 @@ fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kep
         from_archive: snapshot.rebuilt,
         adopted: snapshot.adopted,
         live_keys: snapshot.live_keys,
-        kept_for: kept_for.or(snapshot.expires_at.map(|_| "deletion")).map(str::to_owned),
-        kept_until: kept.map(|kept| kept.until).or(snapshot.expires_at).map(format_api_time),
+        kept_for: kept_for
+            .or(expires_at.map(|_| if snapshot.for_copy { "copy" } else { "deletion" }))
+            .map(str::to_owned),
+        kept_until: kept.map(|kept| kept.until).or(expires_at).map(format_api_time),
     }
 }
 
@@ -195,6 +206,7 @@ fn to_api_policy(instance: &Instance, policy: &Policy, now: Timestamp) -> EtcdBa
         keep_daily: policy.tiers.daily.into(),
         keep_weekly: policy.tiers.weekly.into(),
         prove_every: policy.test_every.into(),
+        time_of_day: policy.time_of_day.as_ref().map(|time| time.as_str().to_owned()),
         thins_when_full: Some(policy.thins),
         last_slot: policy.last_slot.map(format_api_time),
         next_slot: format_api_time(policy.next_slot(&instance.id, instance.created_at, now)),

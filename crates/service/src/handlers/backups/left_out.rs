@@ -162,6 +162,7 @@ fn backup_policy_warning(wanted: &Policy, copy: &Spec, id: &str) -> Option<Text>
     let interval = settings.interval_seconds;
     let flags = [
         ("interval", (interval != base.interval_seconds).then(|| format!("{interval}s"))),
+        ("at", wanted.time_of_day.as_ref().map(|time| quote(time.as_str()))),
         ("keep", count(settings.max_count, base.max_count)),
         ("keep-hourly", count(tiers.hourly, 0)),
         ("keep-daily", count(tiers.daily, base_daily).filter(|_| tiers.daily > 0)),

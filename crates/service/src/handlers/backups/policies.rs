@@ -15,6 +15,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
+    base::time_of_day::TimeOfDay,
     desired::{instance::BackupSettings, policy::Policy},
     recorded::backup::Snapshot,
 };
@@ -63,7 +64,9 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
             if self.view.snapshots_of(id).iter().any(|one| one.is_stored() && one.policy() == Some(name.as_str())) {
                 context.require_effect(Effect::ADOPTS_BACKUPS, &context.instance_resource(id.as_str()))?;
             }
-            let policy = Policy::new(name.clone(), settings.clone(), context.now).with_default_tiers(has_chosen_count);
+            let mut policy =
+                Policy::new(name.clone(), settings.clone(), context.now).with_default_tiers(has_chosen_count);
+            set_time_of_day(context, id, &mut policy, request.time_of_day.as_deref())?;
             let mut changes = vec![records::put_policy(id, &policy)];
             changes.extend(password.as_ref().map(|password| self.put_password(id, &name, password)));
             Ok(changes)
@@ -89,6 +92,7 @@ impl Handler<ModifyEtcdSnapshotPolicy> for Service {
             let present = present.ok_or_else(|| not_found(id, &name))?;
             let mut policy = present.clone();
             policy.set_settings(id, merge_settings(&present.settings, &wanted));
+            set_time_of_day(context, id, &mut policy, request.time_of_day.as_deref())?;
             authorize_retention(context, id, present, &policy)?;
             require_policy_owner(context, instance, present, Some(&policy))?;
             let mut changes = Vec::new();
@@ -160,7 +164,7 @@ impl Handler<DescribeEtcdRetentionChange> for Service {
         }
 
         let snapshots: Vec<Snapshot> = self.view.snapshots_of(id).iter().map(|one| Snapshot::clone(one)).collect();
-        let lost = retention::lost_by_change(&before, &after, &snapshots, context.now);
+        let lost = retention::lost_by_change(&before, &after, &snapshots, self.present(context));
         Ok(DescribeEtcdRetentionChangeResponse { deleted_count: lost.len() as u64 })
     }
 }
@@ -237,6 +241,30 @@ fn authorize_retention(context: &Context, id: &InstanceId, before: &Policy, afte
         context.require_effect(Effect::SHORTENS_RETENTION, &context.instance_resource(id.as_str()))?;
     }
     Ok(())
+}
+
+/// Applies the parameter `TimeOfDay`, and checks that the policy's interval fits its time.
+fn set_time_of_day(context: &Context, id: &InstanceId, policy: &mut Policy, wanted: Option<&str>) -> Result<(), Error> {
+    if let Some(text) = wanted.map(str::trim) {
+        let time = (!text.is_empty()).then(|| TimeOfDay::parse(text)).transpose().map_err(|_| {
+            refusal!(
+                InvalidParameterParam,
+                "`TimeOfDay` must be a time such as `02:30`, in UTC unless a time zone such as `Asia/Shanghai` follows after a space (got `{text}`).",
+                "`TimeOfDay` 必须是 `02:30` 这样的时间，默认为 UTC，也可在空格后加上 `Asia/Shanghai` 这样的时区（收到的是 `{text}`）。"
+            )
+        })?;
+        policy.set_time_of_day(id, time, context.now);
+    }
+
+    if policy.time_of_day.is_none() || policy.runs_in_whole_days() {
+        return Ok(());
+    }
+    let seconds = policy.interval();
+    Err(refusal!(
+        InvalidParameterParam,
+        "A policy with a time of day needs an interval of whole days (got {seconds} s). Change `BackupSettings.BackupInterval`, or remove the time with an empty `TimeOfDay`.",
+        "设置了执行时间的策略，其间隔必须是整数天（当前为 {seconds} 秒）。请修改 `BackupSettings.BackupInterval`，或将 `TimeOfDay` 置空以取消该时间。"
+    ))
 }
 
 /// Returns `present` with the changes in `wanted`. An empty text clears its field.

@@ -21,7 +21,7 @@ use cetcd_core::{
     },
 };
 use cetcd_rules::{
-    backups::restorable::{Cluster, Omission, OmissionCause, Restorable, RestorePoint, Sources, State},
+    backups::restorable::{Cluster, KeptCopy, Omission, OmissionCause, Restorable, RestorePoint, Sources, State},
     diagnosis::restore_step,
 };
 
@@ -70,8 +70,12 @@ impl Service {
 
     fn cluster_for_recovery(&self, id: &InstanceId) -> Cluster {
         let instance = self.view.instance(id).map(|found| found.value);
-        Cluster::from_records(instance.as_deref(), &self.view.status(id).unwrap_or_default())
-            .with_ancestry(self.view.ancestry(id))
+        let cluster = Cluster::from_records(instance.as_deref(), &self.view.status(id).unwrap_or_default());
+        let kept_copy = self.view.kept_data(id).map(|kept| KeptCopy {
+            place: kept.place.clone(),
+            snapshot_error: kept.late_snapshot.as_ref().map(|late| late.snapshot.message.clone()),
+        });
+        Cluster { kept_copy, ..cluster.with_ancestry(self.view.ancestry(id)) }
     }
 
     pub(crate) fn compute_restorable(
@@ -102,6 +106,7 @@ impl Service {
     }
 
     fn restorable_at_archive_end(mut cluster: Cluster, archive: &ArchiveSummary) -> Restorable {
+        cluster.ancestry.unsaved = None;
         // A serving cluster always has writes that are not uploaded yet, so pending uploads matter only if it is down.
         let mut archive =
             ArchiveSummary { is_uploading: archive.is_uploading && cluster.state.is_down(), ..archive.clone() };
@@ -220,6 +225,7 @@ impl Handler<DescribeEtcdRecovery> for Service {
             // The members that are starting still have those writes.
             found.omissions.retain(|omission| omission.is_blocking || omission.kind() != "later_writes");
         }
+        let needs_root_password = self.copy_needs_root_password(context, &id).await?;
         let omission = |omission: &Omission| {
             let message = context.language.select(omission.text());
             let time = if let OmissionCause::Conflict(other) = &omission.cause { Some(other.time()) } else { None };
@@ -243,6 +249,7 @@ impl Handler<DescribeEtcdRecovery> for Service {
             newest: found.newest.as_ref().map(to_api_recovery_point),
             latest: found.latest().map(to_api_recovery_point),
             needs_accept_loss: found.needs_acceptance(),
+            needs_root_password,
             restore: self.restore_step(&id, &found).map(to_api_restore_step),
             omissions: found.omissions.iter().map(omission).collect(),
             alternatives: found.alternatives().map(to_api_recovery_point).collect(),

@@ -8,6 +8,7 @@ use cetcd_api::{
     actions::{CreateEtcdSnapshot, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RestoreEtcdSnapshotResponse},
     refusal,
     structures::EtcdRestoreTarget,
+    text,
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
@@ -20,7 +21,7 @@ use cetcd_core::{
     report::{condition::ConditionKind, suggestion::Destination},
 };
 use cetcd_rules::{diagnosis::restore_step, plan::restore::would_back_up};
-use cetcd_store::{passwords::RootPasswords, records};
+use cetcd_store::{Txn, kept_users, passwords::RootPasswords, records, remains};
 
 use self::requested::ResolvedRestore;
 use crate::{
@@ -39,6 +40,8 @@ use crate::{
     },
 };
 
+const USERS_READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+
 /// The sources of a new instance's desired state, other than the request.
 pub(super) struct SpecInputs {
     /// A version that can read the snapshot.
@@ -47,6 +50,13 @@ pub(super) struct SpecInputs {
     pub bytes: u64,
     /// The desired state of the instance that the snapshot was taken from.
     pub like: Option<Spec>,
+}
+
+fn unknown_password_warning() -> Text {
+    text!(
+        "cetcd does not know the password of the etcd user root, so the new instance waits for it. Pass it as `RootPassword` (`--password-stdin`).",
+        "cetcd 不知道 etcd 用户 root 的密码，因此新实例会等待该密码。请通过 `RootPassword`（`--password-stdin`）提供。"
+    )
 }
 
 impl Handler<RestoreEtcdSnapshot> for Service {
@@ -89,13 +99,23 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                 if outcome.as_ref().is_err_and(|error| error.code() == Code::DryRunOperation) && !restore.skip_backup {
                     self.require_quorum_for_backup(&source)?;
                 }
-                outcome.map_err(in_dry_run)?;
+                if outcome.as_ref().is_err_and(|error| error.code() == Code::DryRunOperation) && !restore.restores_users
+                {
+                    Box::pin(self.require_keepable_users(context, &source)).await?;
+                }
+                let unnoticed = self.unnoticed_restore_warning(context, &source);
+                outcome.map_err(|error| watched::add_dry_run_warning(in_dry_run(error), unnoticed.as_ref()))?;
+                warnings.extend(unnoticed.map(|text| context.language.select(text)));
                 source
             }
             Some(target) => {
                 let password = request.root_password.as_deref();
                 let copy = self.restore_to_new(context, target, &resolved, client_ca, password);
-                let (id, left_out) = Box::pin(copy).await.map_err(in_dry_run)?;
+                let is_awaited = password.is_none() && self.copy_needs_root_password(context, &source).await?;
+                let awaited = is_awaited.then(unknown_password_warning);
+                let outcome = Box::pin(copy).await.map_err(in_dry_run);
+                let (id, left_out) = outcome.map_err(|error| watched::add_dry_run_warning(error, awaited.as_ref()))?;
+                warnings.extend(awaited.map(|text| context.language.select(text)));
                 warnings.extend(left_out.into_iter().map(|text| context.language.select(text)));
                 id
             }
@@ -147,6 +167,38 @@ impl Service {
             "The current data cannot be backed up before the restore, because the cluster has no quorum. The restore would fail unless the quorum returns. `cetcd status {id}` shows the cause. To restore without that backup, set `SkipBackup` (`--skip-backup`).",
             "集群已失去法定人数，恢复前无法备份当前数据。除非法定人数恢复，否则本次恢复会失败。可用 `cetcd status {id}` 查看原因。如需跳过该备份，请设置 `SkipBackup`（`--skip-backup`）。"
         ))
+    }
+
+    /// Fails a dry run if the restore would fail because it cannot keep the present users and roles.
+    async fn require_keepable_users(&self, context: &Context, id: &InstanceId) -> Result<(), Error> {
+        let found = self.find_instance(context, id.as_str()).zip(self.view.status(id));
+        let Some((sites, (instance, status))) = self.sites.as_ref().zip(found) else { return Ok(()) };
+        let Some(member) = status.members.first().filter(|_| self.restorable_from_records(id).is_live) else {
+            return Ok(());
+        };
+        let users =
+            self.with_timeout(USERS_READ_TIMEOUT, sites.stored_users(&instance, member.ordinal)).await.flatten();
+        if users.is_none_or(|users| kept_users::fits(&users)) {
+            return Ok(());
+        }
+
+        let limit = kept_users::MAX_BYTES >> 10;
+        Err(refusal!(
+            OperationDenied,
+            "The restore would fail, because the present etcd users and roles take more than {limit} KiB and cannot be kept. Delete some of them, or set `RestoreUsers` (`--restore-users`) to get those of the backup.",
+            "本次恢复会失败，因为当前的 etcd 用户和角色超过了 {limit} KiB，无法保留。请删除其中一部分，或设置 `RestoreUsers`（`--restore-users`）以改用备份中的用户和角色。"
+        ))
+    }
+
+    /// Warns a caller who does not wait for the task that the restore cannot raise the revision.
+    fn unnoticed_restore_warning(&self, context: &Context, id: &InstanceId) -> Option<Text> {
+        let version = self.desired_version(self.find_instance(context, id.as_str())?.as_ref());
+        (!version.can_bump_revision()).then(|| {
+            text!(
+                "etcd {version} cannot raise the revision in a restore, so clients with watches must restart afterwards.",
+                "etcd {version} 无法在恢复时提升修订版本，因此使用 watch 的客户端必须在恢复后重启。"
+            )
+        })
     }
 
     /// Whether a restore would start with a safety backup.
@@ -270,8 +322,19 @@ impl Service {
             // The snapshot must be recorded first, and a copy that is refused must not leave one behind.
             latest::require_accepted(self.create_copy(&there, &wanted, &original)).await?;
             self.run_internal_action::<CreateEtcdSnapshot>(context, request).await?;
+            self.label_for_copy(&source, &restore.snapshot).await?;
         }
         self.create_copy(&there, &wanted, &original).await
+    }
+
+    /// Records that nobody asked for the snapshot itself, so that it expires.
+    async fn label_for_copy(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
+        self.retry_on_conflict(id.as_str(), || async {
+            let Some(mut found) = self.stored_snapshot(id, name).await? else { return Ok(Some(())) };
+            found.value.for_copy = true;
+            Ok(self.commit(Txn::new().replace_snapshot(&found.value, found.revision)).await?.then_some(()))
+        })
+        .await
     }
 
     /// The root passwords that cetcd tries when it logs in to a copy, or gives to root if it has to turn
@@ -287,16 +350,40 @@ impl Service {
         if copy.cluster.security.client_cert_auth && !copy.requests.expects_auth {
             return Ok(None);
         }
-        let mut passwords = RootPasswords::default();
-        if self.find_instance(context, source.as_str()).is_some() {
-            let known = records::root_passwords(self.store.as_ref(), &self.sealer, source).await;
-            passwords = known.map_err(|error| store_error("read the passwords of an instance", &error))?.value;
-        }
+        let mut passwords = self.known_root_passwords(context, source).await?;
         if let Some(password) = given {
             passwords.add(password, None);
         }
         let has_any = !passwords.newest_first().is_empty();
         Ok(has_any.then_some(passwords))
+    }
+
+    /// The root passwords of an instance of the caller's account, which may have been deleted.
+    async fn known_root_passwords(&self, context: &Context, id: &InstanceId) -> Result<RootPasswords, Error> {
+        let store = self.store.as_ref();
+        let known = if self.find_instance(context, id.as_str()).is_some() {
+            records::root_passwords(store, &self.sealer, id).await.map(|record| record.value)
+        } else if self.view.instance(id).is_none() && self.visible_snapshots(context, id.as_str()).is_ok() {
+            // An account with which a snapshot is only shared does not see the deleted instance's backups.
+            remains::passwords(store, &self.sealer, id).await
+        } else {
+            Ok(RootPasswords::default())
+        };
+        known.map_err(|error| store_error("read the passwords of an instance", &error))
+    }
+
+    /// Whether a copy would wait for root's password, unless its request has one.
+    pub(super) async fn copy_needs_root_password(&self, context: &Context, id: &InstanceId) -> Result<bool, Error> {
+        let live = self.find_instance(context, id.as_str()).filter(|instance| instance.spec.hosting.is_hosted());
+        let uses_certificates = match live {
+            Some(instance) => instance.spec.cluster.security.client_cert_auth,
+            None if self.visible_snapshots(context, id.as_str()).is_err() => true,
+            None => self.view.last_outline(id).is_none_or(|outline| outline.security.client_cert_auth),
+        };
+        if uses_certificates || !self.known_root_passwords(context, id).await?.newest_first().is_empty() {
+            return Ok(false);
+        }
+        Ok(self.had_auth(context, id).await)
     }
 
     /// The desired state of the new instance: as requested, else as in the original, else the default.

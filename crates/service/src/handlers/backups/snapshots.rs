@@ -232,7 +232,7 @@ impl Service {
                 return Err(not_found());
             }
         }
-        snapshots.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
+        snapshots.sort_by(|a, b| b.listing_key().cmp(&a.listing_key()));
         Ok(snapshots)
     }
 

@@ -151,6 +151,7 @@ impl Handler<CreateEtcdInstance> for Service {
         if wanted.spec.meta.kept_history.is_unstated() {
             wanted.spec.meta.kept_history = KeptHistory::Budget;
         }
+        Box::pin(self.require_room(context, &wanted.spec)).await?;
         let id = self.create_instance(context, &wanted, TaskKind::CreateInstance).await?;
         Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
     }

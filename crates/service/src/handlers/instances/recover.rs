@@ -24,7 +24,6 @@ use cetcd_core::{
     },
 };
 use cetcd_rules::{
-    backups::restorable::RestorePoint,
     cluster::salvage::amend_loss_reason,
     diagnosis::{causes::awaits_password, restore_step},
 };
@@ -74,7 +73,7 @@ impl Handler<RecoverEtcdInstance> for Service {
                     "。{advice}"
                 ));
             } else {
-                response.reason.extend(self.newer_snapshot_hint(context, &instance, status.as_deref()));
+                response.reason.extend(self.newer_backup_hint(context, &instance, status.as_deref()));
             }
             return Ok(response);
         }
@@ -140,16 +139,15 @@ impl Service {
         }))
     }
 
-    /// A sentence about a snapshot that has a higher revision than the survivor that a recovery would keep.
-    fn newer_snapshot_hint(&self, context: &Context, instance: &Instance, status: Option<&Status>) -> Option<String> {
+    /// A sentence about a backup that has a higher revision than the survivor that a recovery would keep.
+    fn newer_backup_hint(&self, context: &Context, instance: &Instance, status: Option<&Status>) -> Option<String> {
         let survivor = status?.quorum.loss()?.best_survivor()?;
-        let newest = self.restorable_from_records(&instance.id).snapshots.into_iter().next()?;
-        let RestorePoint::Snapshot { name, revision, .. } = &newest else { return None };
-        let snapshot = self.view.snapshots_of(&instance.id).into_iter().find(|one| one.name == *name)?;
-        let is_same_history = status?.is_on_branch(snapshot.branch());
+        let found = self.restorable_from_records(&instance.id);
+        let newest = found.newest?;
+        let is_same_history = status?.is_on_branch(found.newest_branch.as_ref());
         let (data, command) =
             (newest.text(), restore_step::for_restore_point(&newest, Some((instance, status?))).command(&instance.id));
-        (is_same_history && *revision > survivor.revision).then(|| {
+        (is_same_history && newest.revision() > survivor.revision).then(|| {
             context.language.select(text!(
                 [data],
                 ". A backup may have newer data: {data}. To restore that instead, run `{command}`",

@@ -52,6 +52,20 @@ const RELEASED_RETENTION: &str = "1h";
 pub trait MemberSites: Send + Sync + 'static {
     /// Describes one member. Changes nothing.
     async fn site(&self, instance: &Instance, member: &MemberSpec, subnet_id: &str) -> Result<Site, SiteError>;
+
+    /// Describes the shortage, if `count` empty members on this host would take the space that the running ones need.
+    async fn lack_of_room(&self, _count: u32) -> Option<String> {
+        None
+    }
+
+    /// The users and roles in a member's database. `None` if they cannot be read.
+    async fn stored_users(
+        &self,
+        _instance: &Instance,
+        _ordinal: u32,
+    ) -> Option<cetcd_core::security::users::UserTable> {
+        None
+    }
 }
 
 /// Why it is unknown where a member runs.

@@ -44,7 +44,11 @@ impl Handler<DescribeEtcdHealth> for Service {
         request: DescribeEtcdHealthRequest,
     ) -> Result<DescribeEtcdHealthResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
-        let conditions = self.monitor.all_conditions(&instance, context.now);
+        let mut conditions = self.monitor.all_conditions(&instance, context.now);
+        // The monitor's condition is the same for all accounts, and each may see only its own deleted instances.
+        if let Some(disk) = conditions.iter_mut().find(|one| one.kind == ConditionKind::HostDiskLeft && !one.holds) {
+            disk.reason = disk.reason.clone().and(self.deleted_instances_holding_space(context));
+        }
         let diagnosis = Diagnosis::from_conditions(&conditions).with_advice(self.advice(&instance, context.now));
         let backup = self.final_backup(&instance);
         let version = self.version_report(context, &instance, &conditions);

@@ -128,7 +128,7 @@ fn service_user() -> Option<User> {
     let ids = |option: &str| -> Option<Vec<u32>> {
         command_output("id", &[option, SERVICE_NAME]).ok()?.split_whitespace().map(|id| id.parse().ok()).collect()
     };
-    Some(User { uid: ids("-u")?.pop()?, gid: ids("-g")?.pop()?, groups: ids("-G")? })
+    Some(User { uid: ids("-u")?.pop()?, gid: ids("-g")?.pop()?, groups: ids("-G")?, reads_as_root: false })
 }
 
 fn command_output(program: &str, arguments: &[&str]) -> Result<String> {

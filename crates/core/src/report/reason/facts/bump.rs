@@ -20,4 +20,10 @@ macro_rules! with_bump_facts { ($($other:tt)+) => { with_sickness_facts! {
         "raising the revision changes the cluster ID, which a migration must keep"
         / "提升修订版本会改变集群 ID，而迁移期间集群 ID 必须保持不变",
     BumpDropsV2Data "raising the revision would drop the cluster's v2 data" / "提升修订版本会丢弃集群的 v2 数据",
+    RecoverWithoutArchive { id: String }
+        "to recover from a surviving member instead, without the archive's later writes, run `cetcd recover {id} --skip-archive`"
+        / "如需改用幸存的成员恢复（不含归档中较新的写入），请执行 `cetcd recover {id} --skip-archive`",
+    DatabaseFileGone { ordinal: u32 }
+        "the database file of member {ordinal} was deleted, and only its running process still has that data"
+        / "成员 {ordinal} 的数据库文件已被删除，这些数据只存在于它正在运行的进程中",
 } } }

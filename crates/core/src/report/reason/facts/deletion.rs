@@ -1,8 +1,12 @@
-//! The facts about the data of an instance that is being deleted.
+//! The facts about what is left of a deleted instance or of a lost host.
 
 /// Declares the facts that are passed in, together with those of this file.
 macro_rules! with_deletion_facts { ($($other:tt)+) => { with_container_facts! {
     $($other)+
+
+    // Lost hosts.
+    AlertReceiverLost "the service had an alert receiver before its store was recovered, and has none now"
+        / "服务在元数据存储恢复之前配置了告警接收方，现在却没有",
 
     // Deletions.
     DeletionNeedsSnapshot "a verified snapshot must have every write before the instance is deleted"
@@ -23,5 +27,11 @@ macro_rules! with_deletion_facts { ($($other:tt)+) => { with_container_facts! {
     DeletionWithdrawn "the instance was not deleted" / "实例未被删除",
     DeletedDataQuarantined { place: String, until: Timestamp }
         "a member's data is quarantined in {place} until {until}" / "一个成员的数据已隔离到 {place}，保留至 {until}",
+    ArchiveGaveWay { id: String }
+        "the archive of the deleted instance {id} was deleted to free space. Its final snapshot stays"
+        / "为释放空间，已删除的实例 {id} 的归档被清除，其最终快照仍然保留",
+    DeletedInstancesHoldSpace { instances: String, id: String }
+        "the backups of deleted instances take space: {instances}. To give up those of the first, run `cetcd snapshot delete {id} --all`"
+        / "已删除实例的备份占用了空间：{instances}。如需放弃其中第一个实例的备份，请执行 `cetcd snapshot delete {id} --all`",
     DeletedWithoutData "no member had any data left to keep" / "所有成员都已没有可保留的数据",
 } } }

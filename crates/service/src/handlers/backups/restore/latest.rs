@@ -40,6 +40,8 @@ const CLUSTER_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A cluster that has just gone down is reported as down within a few observations.
 const OUTAGE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_OUTAGE_POLLS: usize = 3;
+const LATE_SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_LATE_SNAPSHOT_POLLS: usize = 80;
 
 /// The parts of a request that decide what "latest" is.
 pub(super) struct LatestRequest<'a> {
@@ -63,6 +65,9 @@ impl Service {
             };
             Box::pin(self.wait_while(context, id.as_str(), is_awaited)).await;
         }
+        if !wanted.accepts_loss && !dry_run::is_active() {
+            self.await_late_snapshot(context, id).await;
+        }
         for _ in 0..MAX_OUTAGE_POLLS {
             let is_live = self.restorable_from_records(id).is_live
                 || self.view.status(id).is_some_and(|status| is_returning(&status, self.clock.now()));
@@ -83,6 +88,17 @@ impl Service {
             "No member of the instance `{id}` responds, but its cluster is not known to be down, so it may have newer data than its backups. Try again in a few seconds. To restore the newest backup anyway, set `AcceptLoss`.",
             "实例 `{id}` 的成员均无响应，但尚未确认集群已停止服务，它可能有比备份更新的数据。请几秒后重试。如仍要恢复最新的备份，请设置 `AcceptLoss`。"
         ))
+    }
+
+    /// Gives the controller the time of one retry to store the quarantined data of a deleted instance.
+    async fn await_late_snapshot(&self, context: &Context, id: &InstanceId) {
+        let is_due = || self.view.kept_data(id).is_some_and(|kept| kept.late_snapshot.is_some());
+        for _ in 0..MAX_LATE_SNAPSHOT_POLLS {
+            if !is_due() || self.visible_snapshots(context, id.as_str()).is_err() {
+                return;
+            }
+            self.timer.sleep(LATE_SNAPSHOT_POLL_INTERVAL).await;
+        }
     }
 
     /// The status of the member that is furthest ahead. `None` unless the cluster serves.

@@ -36,14 +36,14 @@ impl Service {
         request: &RecoverEtcdInstanceRequest,
     ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
         let Some(instance) = self.find_instance(context, &request.instance_id) else { return Ok(None) };
-        let Some((end, last)) = self.archive_end_if_newer(&instance).await.map_err(|error| {
+        let unusable = |error: Error| {
             archive_unusable_error(
                 &instance.id,
                 &error,
                 self.with_instance_records(&instance.id, restore_step::destination),
             )
-        })?
-        else {
+        };
+        let Some((end, last)) = self.archive_end_if_newer(&instance).await.map_err(unusable)? else {
             return Ok(None);
         };
         let mut response = recovery_response(context, &instance, self.view.status(&instance.id).as_deref());
@@ -118,8 +118,8 @@ fn archive_unusable_error(id: &InstanceId, error: &Error, into: Destination) -> 
     refusal!(
         OperationDenied,
         [cause = error.text()],
-        "The archive may be newer than the surviving members, but it cannot be used. {cause} To recover without it, set `SkipArchive`. To restore as much of it as possible, run `{command}`.",
-        "归档可能比幸存成员更新，但无法使用。{cause}如需不使用归档进行恢复，请设置 `SkipArchive`；如需尽量恢复归档，请执行 `{command}`。"
+        "The archive may be newer than the surviving members, but it cannot be used. {cause} To recover without it, set `SkipArchive` (`--skip-archive`). To restore as much of it as possible, run `{command}`.",
+        "归档可能比幸存成员更新，但无法使用。{cause}如需不使用归档进行恢复，请设置 `SkipArchive`（`--skip-archive`）；如需尽量恢复归档，请执行 `{command}`。"
     )
     .with_suggestion(Suggestion::Restore(restore))
 }

@@ -41,8 +41,8 @@ impl Service {
         let error = refusal!(
             OperationDenied,
             [text],
-            "{text} To recover without the later writes, set `SkipArchive`. The archive keeps them until they expire, and you can restore it in place afterwards. Nothing was changed.",
-            "{text}如需在不含较新写入的情况下强制恢复，请设置 `SkipArchive`。这些写入在过期前仍保留在归档中，之后仍可原地恢复。未做任何更改。"
+            "{text} To recover without the later writes, set `SkipArchive` (`--skip-archive`). The archive keeps them until they expire, and you can restore it in place afterwards. Nothing was changed.",
+            "{text}如需在不含较新写入的情况下强制恢复，请设置 `SkipArchive`（`--skip-archive`）。这些写入在过期前仍保留在归档中，之后仍可原地恢复。未做任何更改。"
         );
         Err(restore.map(Suggestion::Restore).into_iter().fold(error, Error::with_suggestion))
     }
