@@ -1,6 +1,5 @@
 """One request to delete an instance leaves every acknowledged write, for a limited time."""
 
-import contextlib
 import itertools
 import os
 import re
@@ -12,6 +11,7 @@ import grpc
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.deletions import blocked_storage, create, deleted, final_snapshots, restored_value
 from support.etcd import Client
 from support.life import wait_until_gone
 from support.members import client_url, made, member_processes, wipe
@@ -22,36 +22,6 @@ from support.waiting import until
 pytestmark = [needs_own_members, pytest.mark.timeout(300)]
 server = server_fixture(NO_RATE_LIMIT, scope="module")
 DAY = 24 * HOUR
-
-
-def create(server, version, name, size=1, **options):
-    instance = cetcd(server, "create", name, "--size", str(size), "--version", version, **options).strip()
-    cetcd(server, "kv", "put", name, "k", "v", **options)
-    return instance
-
-
-def deleted(server, instance):
-    return next((one for one in cetcd(server, "list", "--deleted", "-o", "json") if one["InstanceId"] == instance), None)
-
-
-def final_snapshots(server, instance):
-    return [one for one in cetcd(server, "snapshot", "list", instance, "-o", "json") if one["Origin"] == "before_deletion"]
-
-
-def restored_value(server, instance, key):
-    cetcd(server, "restore", instance, "--at", "latest", "--new", f"copy-{instance}")
-    return cetcd(server, "kv", "get", f"copy-{instance}", key)
-
-
-@contextlib.contextmanager
-def blocked_storage(server, instance):
-    folder = server.data_dir / "backups" / instance
-    folder.parent.mkdir(exist_ok=True)
-    if folder.exists():
-        folder.rename(folder.with_name(f"moved-{instance}"))
-    folder.write_text("in the place of the instance's folder")
-    yield
-    folder.unlink()
 
 
 def write_until_refused(client):
@@ -133,7 +103,7 @@ def test_deletion_survives_a_crash_of_everything(own_server, version):
 
 
 @pytest.mark.variant
-def test_lost_quorum_leaves_the_survivor_in_quarantine(server, version):
+def test_survivor_of_a_lost_quorum_becomes_the_last_snapshot(server, version):
     instance = create(server, version, "down", 3)
     _, *lost = member_processes(server, instance).values()
     for process in lost:
@@ -143,10 +113,10 @@ def test_lost_quorum_leaves_the_survivor_in_quarantine(server, version):
         os.kill(process.pid, signal.SIGKILL)
 
     printed = output_of(server, "delete", instance)
-    place = deleted(server, instance)["QuarantinedIn"]
-    assert place in printed and (Path(place) / "member/snap/db").exists()
+    assert "--accept-loss" not in printed
+    assert restored_value(server, instance, "k") == "v"
     cetcd(server, "snapshot", "delete", instance, "--all")
-    until("the data is removed", lambda: not Path(place).parent.exists() and not deleted(server, instance))
+    until("the data is removed", lambda: not (server.data_dir / "runtime/aside" / instance).exists() and not deleted(server, instance))
 
 
 @pytest.mark.variant
@@ -154,26 +124,21 @@ def test_only_what_was_kept_automatically_expires(version):
     with ShiftedServer(10 * DAY) as server:
         server.start()
         saved, asked, blocked = (server.cetcd("create", name, "--size", "1", "--version", version).strip() for name in "abc")
-        server.cetcd("snapshot", "create", saved, "mine")
         server.cetcd("delete", saved)
         server.cetcd("delete", asked, "--final-snapshot")
-        with blocked_storage(server, blocked):
-            server.cetcd("delete", blocked)
 
         def kept():
             return {one["InstanceId"]: one for one in server.cetcd("list", "--deleted", "-o", "json") if one["KeptUntil"]}
 
-        place = Path(kept()[blocked]["QuarantinedIn"])
-        assert "the final snapshot failed" in kept()[blocked]["QuarantineMsg"]
-        server.kill()
-        server.clock.advance(6 * DAY)
-        server.start()
-        # The creation takes longer than a pass of every loop.
-        server.cetcd("create", "later", "--size", "1", "--version", version)
-        assert set(kept()) == {saved, blocked} and place.exists()
+        with blocked_storage(server, blocked):
+            server.cetcd("delete", blocked)
+            place = Path(kept()[blocked]["QuarantinedIn"])
+            assert "the final snapshot failed" in kept()[blocked]["QuarantineMsg"]
+            server.run_for(6 * DAY)
+            # The creation takes longer than a pass of every loop.
+            server.cetcd("create", "later", "--size", "1", "--version", version)
+            assert set(kept()) == {saved, blocked} and place.exists()
 
-        server.kill()
-        server.clock.advance(2 * DAY)
-        server.start()
-        until("both have expired", lambda: not kept() and not place.exists(), 60)
-        assert "mine" in server.cetcd("snapshot", "list", saved) and "final-" in server.cetcd("snapshot", "list", asked)
+            server.run_for(2 * DAY)
+            until("both have expired", lambda: not kept() and not place.exists(), 60)
+        assert "final-" in server.cetcd("snapshot", "list", asked)

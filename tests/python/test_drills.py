@@ -40,7 +40,16 @@ FAULTS = {
     "import_across_a_restore": "hosted 1 archive: import-keys back-up cross:import:restore:2",
     "undo_of_a_cut_import": "hosted 1 archive: import-keys:service-killed",
     "password_changed_with_etcdctl": "hosted 1 password: write change-password back-up",
+    "changed_password_without_hashes": "hosted 1 v3.4.23: grant back-up delete-keys change-password roll-back",
     "member_that_never_starts": "hosted 3: block-member",
+    "deletion_on_a_full_disk": "hosted 1: write back-up disk:full write delete-instance all-clear",
+    "deletion_under_a_late_clock": "hosted 1: write back-up clock:behind write delete-instance all-clear",
+    "wal_without_its_database": "hosted 1 archive: write back-up lose-database",
+    "final_snapshot_after_a_week": "hosted 1: clock:right write back-up write delete-instance:a-week",
+    "database_ahead_of_its_wal": "hosted 3: write image write outdate-wal",
+    "wrong_clock_after_a_deletion": "hosted 1: clock:right write delete-instance:wrong-clock",
+    "recovery_on_a_small_disk": "hosted 3: write image write disk:small lose-quorum:outdated all-clear",
+    "permission_of_the_role_root": "hosted 1: grant grant-root back-up delete-keys grant-root:revoked roll-back",
     "watch_after_an_accepted_loss": "attached 1: write image write back-up accept-loss",
     "watch_after_a_restore_without_a_bump": "hosted 1 v3.4.23: write back-up delete-keys roll-back",
 }
@@ -49,7 +58,7 @@ STEPS = {name.replace("_", "-") for actor in STEP_CLASSES for name in vars(actor
 
 def chosen_plans():
     if steps := os.environ.get("CETCD_TEST_DRILL_STEPS"):
-        return {"steps": Plan.parse(steps)}
+        return {"steps" + f"-{number}" * bool(number): Plan.parse(line) for number, line in enumerate(steps.splitlines())}
     seeds = []
     for part in os.environ.get("CETCD_TEST_DRILL_SEEDS", "0,1,6").split(","):
         first, _, end = part.partition("..")

@@ -1,15 +1,18 @@
 """Deleted claims, recreated Services and volumes that cannot grow, with members that run."""
 
 import json
+import subprocess
 
 import pytest
 from support.bed import kubectl, made, members, needs_bed
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
-from support.command import cetcd
+from support.command import cetcd, environment_of
+from support.deletions import blocked_storage, deleted
 from support.etcd import Client
 from support.life import described, refused
 from support.members import health, listed, problems
+from support.server import BINARY
 from support.waiting import until
 from test_backups import backups
 
@@ -132,3 +135,20 @@ def test_a_refused_expansion_blocks_nothing_and_can_be_undone(pod_server, versio
     until("the volume grows by itself", lambda: kubectl.get("pvc", f"{instance}-0")["status"]["capacity"] == {"storage": "30G"}, 90)
     until("the condition clears", lambda: not failing(api, instance, "VolumesExpanded"))
     assert "cannot shrink" in str(refused("OperationDenied", lambda: ask(20)))
+
+
+def test_printed_steps_load_the_data_that_a_deletion_quarantined(pod_server, version, tmp_path):
+    instance, *_ = made(pod_server, version, tmp_path, 1)
+    cetcd(pod_server, "snapshot", "create", instance, "earlier")
+    cetcd(pod_server, "kv", "put", instance, "late", "only on the volume")
+    with blocked_storage(pod_server, instance):
+        cetcd(pod_server, "delete", instance)
+
+    assert "--accept-loss" in cetcd(pod_server, "restore", instance, "--at=latest", "--new=stale", code=3)
+    kept = deleted(pod_server, instance)
+    assert kubectl.get("pvc", kept["QuarantinedIn"].split("/")[1])
+    for step in kept["QuarantineSteps"]:
+        command = step.replace("cetcd import", f"{BINARY} import --yes --size=1").replace("NAME", "again")
+        subprocess.run(command, shell=True, check=True, cwd=tmp_path, env=environment_of(pod_server))
+    assert cetcd(pod_server, "kv", "get", "again", "late") == "only on the volume"
+    cetcd(pod_server, "snapshot", "delete", instance, "--all")

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from support.command import cetcd, environment_of, output_of
 from support.moments import Archived
-from support.server import BINARY, CONFIG, needs_own_members
+from support.server import BINARY, CONFIG, free_port, needs_own_members
 from support.sites import host, lose
 from support.store import keys_in_store
 from support.waiting import until
@@ -15,13 +15,14 @@ from test_store_rehearse import keys_in_plain_etcd
 
 pytestmark = [needs_own_members, pytest.mark.variant, pytest.mark.timeout(600)]
 RECOVER = ("store", "recover", "--new-host", "--config", "safe/cetcd.toml", "--key", "safe/master.key")
+RECEIVER = f"http://127.0.0.1:{free_port()}/secret-path"
 
 
 @pytest.fixture(scope="module")
 def lost(version, tmp_path_factory):
     """A stopped host, and its backup folder. Only the archive has the key of its instance."""
     folder = tmp_path_factory.mktemp("lost")
-    with host({"CETCD_BACKUP_URL": str(folder / "bucket")}) as server:
+    with host({"CETCD_BACKUP_URL": str(folder / "bucket"), "CETCD_ALERTS_WEBHOOKS": RECEIVER}) as server:
         Archived(server.start(), version, folder, name="orders").put("key", "archived")
         assert server.stop() == 0
         lose(server)
@@ -96,6 +97,22 @@ def test_requests_to_the_empty_service_are_no_use(operator):
 
     operator.follow("Recover a lost host")
     assert value_on(server) == "archived"
+
+
+def test_lost_receiver_is_reported_until_it_is_given_up(operator):
+    server = operator.server
+    printed = output_of(server, *RECOVER)
+    former = server.data_dir / "former-settings.toml"
+    assert "alerts.webhooks" in printed and "secret-path" not in printed
+    assert RECEIVER in former.read_text() and former.stat().st_mode & 0o077 == 0
+
+    operator.follow("Recover a lost host")
+    until("the status says so", lambda: "have no receiver" in output_of(server, "status", "orders"), 60)
+
+    server.stop()
+    server.config.write_text(f"{server.config.read_text()}\n[alerts]\nwebhooks = []\n")
+    server.start()
+    until("the report ends", lambda: "have no receiver" not in output_of(server, "status", "orders"), 60)
 
 
 def test_killed_recovery_can_be_repeated(operator, lost):

@@ -75,6 +75,11 @@ class AccessChanges:
             self._model.change_access(ended=self._model.access.ended | {("root's certificate from the former CA", former, LAST_WRITE)})
             self._end(lambda _: True, "the certificate of {} from the former CA")
 
+    def grant_root(self, how=None):
+        """Grants the role root a prefix, or has it `revoked`. Neither has an effect on access."""
+        verb = ("revoke-permission", "root") if how else ("grant-permission", "root", "read")
+        self._etcdctl(self._owner.address, "role", *verb, "--prefix", "for-root/")
+
     def change_password(self):
         """Changes root's password with etcdctl. The owner reads the status only after a while."""
         owner, former = self._owner, self._model.access.root_password
@@ -90,10 +95,11 @@ class AccessChanges:
             owner.follower.settle()
         self._changes.write()
 
-    def _etcdctl(self, address, *words, stdin):
+    def _etcdctl(self, address, *words, stdin=""):
         files = {"cacert": "ca.pem", "cert": "client.pem", "key": "client.key"}
         flags = [f"--{flag}={address.certificates / name}" for flag, name in files.items() if (address.certificates / name).exists()]
-        flags += [f"--endpoints={address.endpoint}", f"--user={address.user}:{address.passwords[0]}", "--dial-timeout=30s"]
+        flags += [f"--endpoints={address.endpoint}", "--dial-timeout=30s"]
+        flags += [f"--user={address.user}:{password}" for password in address.passwords[:1]]
         program = VERSIONS / self._owner.described()["Version"] / "etcdctl"
         subprocess.run([program, *flags, "--command-timeout=30s", *words], input=stdin, text=True, check=True, env=ENVIRONMENT)
         self._site.note(f"$ etcdctl {' '.join(words)}")

@@ -31,7 +31,7 @@ class Conditions:
         obstacles.enter_context(lasting_cause(self._owner, "BackupStorageUsable"))
 
     def clock(self, how):
-        """The host's clock is weeks `ahead` or `behind`."""
+        """The host's clock is weeks `ahead` or `behind`, or `right`."""
         clock = self._site.clock
         clock.set_forward(clock.behind - CLOCK_BEHIND + CLOCK_ERRORS.get(how, 0))
 

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 from support.archive import last_revision, segment_with
 from support.clones import moving
 from support.members import member_processes
+from support.store import add_running_time
 from support.waiting import until
 
 from .commands import TIMEOUT
@@ -25,6 +26,8 @@ from .site import PATIENCE, SLOW_START_SECONDS, copy
 COPY_SECONDS = 5
 # Long enough for several attempts to start a member.
 BLOCKED_SECONDS = 10 * SLOW_START_SECONDS
+# Longer than a deletion keeps its data.
+EXPIRY_SECONDS = 8 * 24 * 3600
 RAFT_SNAPSHOT_ENTRIES = 1000
 
 
@@ -216,6 +219,10 @@ class Disasters:
         if keeps_store:
             self.model.access = image.history[-1].access
         self._boot(image, keeps_store)
+        if self.owner.uses_passwords:
+            # etcd does not respond to a token from a Raft index that it has not reached, so the owner restarts the writer.
+            self.owner.clients.writer.move_to(None)
+            self.owner.clients.writer.move_to(self.owner.address)
         self.model.history = list(image.history)
         self.owner.give_up_access_since(image.history[-1])
         # To keep a superseded store is to abandon the later data, so there may be no loss left to report.
@@ -325,15 +332,37 @@ class Disasters:
 
     def outdate_database(self):
         """The database is older than the last Raft snapshot, so etcd does not start: https://github.com/etcd-io/etcd/issues/12237."""
+        self._take_raft_snapshot()
+        self.changes.write()
+        self._crash_all(lambda data: shutil.copy(self.site.in_image(data / "member/snap/db"), data / "member/snap/db"))
+        self.model.members_have(self.changes.imaged)
+
+    def _take_raft_snapshot(self):
+        """Takes an image, and then lets the members take a Raft snapshot."""
         self.site.run("settings", self.owner.id, f"--snapshot-count={RAFT_SNAPSHOT_ENTRIES}", TIMEOUT)
         self.changes.image()
         with self.owner.client() as client:
             # Each of these adds a log entry, and changes no key.
             for _ in range(RAFT_SNAPSHOT_ENTRIES + 1):
                 client.delete(PREFIX, 30)
+
+    def lose_database(self):
+        """The member keeps its whole WAL. That starts after a Raft snapshot, so it does not have the data."""
+        self._take_raft_snapshot()
         self.changes.write()
-        self._crash_all(lambda data: shutil.copy(self.site.in_image(data / "member/snap/db"), data / "member/snap/db"))
-        self.model.members_have(self.changes.imaged)
+        self._crash_all(lambda data: (data / "member/snap/db").unlink())
+        self.model.members_have(None)
+
+    def outdate_wal(self):
+        """The database of the only survivor is ahead of its WAL: https://github.com/etcd-io/etcd/issues/22646."""
+
+        def replace_wal(data):
+            shutil.rmtree(data / "member/wal")
+            shutil.copytree(self.site.in_image(data / "member/wal"), data / "member/wal")
+
+        flushed = self.owner.await_members()
+        self._crash(replace_wal, shutil.rmtree, shutil.rmtree)
+        self.model.members_have(flushed)
 
     def damage_wal(self):
         def empty_the_wal(data):
@@ -363,14 +392,29 @@ class Disasters:
     def _await_report(self):
         until("the loss is reported", self.owner.reports_loss, PATIENCE, 1)
 
-    def delete_instance(self):
-        """Deletes a hosted instance or detaches an attached one, and then wants its data back."""
+    def delete_instance(self, then=None):
+        """Deletes a hosted instance or detaches an attached one, and then wants its data back.
+
+        Meanwhile, the service is restarted with a `wrong-clock`, or it runs for `a-week`."""
         self.owner.commands.change("delete", self.owner.id)
+        if then:
+            self._restart_later(has_run=then == "a-week")
         # A deletion saves every write. A detached cluster still has them, but its owner chooses the backups.
         if self.owner.kind != "hosted":
             self._lose_data()
         self.site.remove_obstacles()
         self.owner.follower.restore_deleted()
+
+    def _restart_later(self, has_run):
+        self._server.stop()
+        self.site.clock.set_forward(EXPIRY_SECONDS)
+        if has_run:
+            add_running_time(self._server, EXPIRY_SECONDS)
+        self.site.power_on()
+        # Nothing must happen, so there is no event to wait for.
+        time.sleep(BLOCKED_SECONDS)
+        if not has_run:
+            self.site.clock.set_forward(-EXPIRY_SECONDS)
 
     # ---- the source ----
 
@@ -453,5 +497,7 @@ def crash(owner, chance, *changes):
         for member in victims():
             member.kill()
         until("the members have exited", lambda: not victims())
+        # A write may wait for the members without failing, and the status is right to report that outage.
+        owner.clients.writer.interrupt()
         for directory, change in chosen.items():
             change(directory)

@@ -29,6 +29,8 @@ class Follower:
         self._replaced = None
         # The output of the restore that has created the present instance, until its users are checked.
         self._creation = ""
+        # Whether a restore in place has said that the passwords are the backup's.
+        self._has_former_passwords = False
 
     def remedies(self, text):
         return remedies(text, self.owner.id, f"after-{self.owner.id}", self.site.server.data_dir)
@@ -65,6 +67,7 @@ class Follower:
         if "--new" in command:
             self.replace_instance(self.owner.id_of(new_name(command)), done.text)
         elif replaces_data(command):
+            self._has_former_passwords = "passwords are those in the backup" in done.text
             self.owner.use_hosted(self.owner.id)
         if replaces_data(command):
             self.check_result(command, last_write)
@@ -150,9 +153,11 @@ class Follower:
         named = set(re.findall(r"[\w-]+", self._creation))
         for text in self.model.user_objections(moment, view, named):
             self.site.object(text)
-        if self._creation and self.owner.uses_passwords:
+        if (self._creation or self._has_former_passwords) and self.owner.uses_passwords:
             self._adopt_root_password(moment)
-        self._creation = ""
+        elif self._has_former_passwords:
+            self.model.change_access(ended=self.model.access.ended & moment.access.ended)
+        self._creation, self._has_former_passwords = "", False
         self.model.adopt(moment, view)
         self.owner.clients.writer.await_write()
 

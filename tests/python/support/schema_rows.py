@@ -61,7 +61,16 @@ EDITS = {
     "options": {"options": {"tls-min-version": "TLS1.3"}},
     "auth": {"auth": {"enabled": True, "rootPasswordSecret": {"name": "root", "key": "first"}}},
     "ca": {"tls": {"caSecret": "second-ca", "overlapSeconds": 1}},
-    "backup": {"backup": {"intervalSeconds": 7200, "keepLast": 5, "keepHourly": 3, "keepDaily": 2, "keepWeekly": 1}},
+    "backup": {
+        "backup": {
+            "intervalSeconds": 86400,
+            "timeOfDay": "02:30 Asia/Shanghai",
+            "keepLast": 5,
+            "keepHourly": 3,
+            "keepDaily": 2,
+            "keepWeekly": 1,
+        }
+    },
     "archive-limits": {"archive.optional": True, "archive.retentionDays": 3, "archive.maxSizeMiB": 4096},
     "archive": {"archive": {"enabled": False}},
     "secret-annotations": {"connectionSecret": {"annotations": {"example.com/note": "kept"}}},

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from .command import cetcd
 from .server import NO_RATE_LIMIT, Server
+from .store import add_running_time
 
 HOUR = 3600
 DAY = 24 * HOUR
@@ -64,6 +65,13 @@ class ShiftedServer(Server):
 
     def cetcd(self, *arguments, **options):
         return cetcd(self, *arguments, **options, **self.clock.environment)
+
+    def run_for(self, seconds):
+        """Lets time pass as if the service had run all along. It is restarted for that."""
+        self.kill()
+        self.clock.advance(seconds)
+        add_running_time(self, seconds)
+        self.start()
 
     def end(self):
         # The clean-up signs its requests with the real time.

@@ -15,6 +15,19 @@ def edit(server, key, change):
         store.execute("UPDATE entries SET value = ? WHERE key = ?", (json.dumps(record).encode(), key))
 
 
+def add_running_time(server, seconds):
+    """Lets a service that does not run believe that it has run for that much longer."""
+    with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db")) as store, store:
+        counted = sum(int(value) for (value,) in store.execute("SELECT value FROM entries WHERE key = '/running-time'"))
+        store.execute("INSERT OR REPLACE INTO entries VALUES ('/running-time', ?, 1, 1, 1, NULL)", (b"%d" % (counted + seconds),))
+
+
+def forget(server, key):
+    """Removes a record of a service that does not run."""
+    with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db")) as store, store:
+        store.execute("DELETE FROM entries WHERE key = ?", (key,))
+
+
 def never_due(server, instance, policy):
     """Lets a policy with a long interval have had its first run, which would come at some moment of its first hour."""
     ago = lambda days: f"{datetime.now(UTC) - timedelta(days):%Y-%m-%dT%H:%M:%SZ}"
