@@ -103,8 +103,7 @@ def test_archive_of_a_deleted_instance_gives_way_and_a_stopped_one_resumes(versi
 def test_default_archive_leaves_room_for_the_snapshots(version):
     with server_with_mount("800m", settings=DEFAULTS, make=lambda settings: ShiftedServer(24 * HOUR, settings)) as (server, _):
         shop = Instance(server, version, "shop")
-        # Later, etcd's own WAL takes the room.
-        for hour in range(10):
+        for hour in range(12):
             shop.overwrite(160, 100_000, keys=10)
             assert shop.next_snapshot()["State"] == "done", f"no snapshot in hour {hour}"
 

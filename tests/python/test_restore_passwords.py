@@ -7,6 +7,7 @@ from support.command import cetcd, output_of
 from support.etcd import etcdctl
 from support.life import described, id_of
 from support.members import health, problems
+from support.store import forget
 from test_auth import Cluster, not_in_plain
 from test_backups import taken
 
@@ -33,6 +34,12 @@ def test_copy_uses_a_stored_supplied_or_later_root_password(own_server, version,
 
     check(restore("stored"))
     cetcd(server, "delete", source.instance)
+    check(restore("kept"))
+
+    # A deletion by 0.8.0 has kept no password.
+    server.stop()
+    forget(server, f"/kept-passwords/{source.instance}")
+    server.start()
     check(restore("supplied", "--password-stdin", stdin=PASSWORD))
 
     error = restore("later", code=1, CETCD_ROOT_PASSWORD="wrong")
