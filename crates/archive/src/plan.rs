@@ -23,7 +23,7 @@ use cetcd_core::{
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::{
-    chores::{Chore, plan_chores, plan_deletion, without_newest_segments},
+    chores::{Chore, plan_chores, plan_deletion, plan_yield, without_newest_segments},
     limit::{SizeLimitCut, plan_size_limit_cut},
     memory::{ExecutorState, UpkeepOutcome},
     pressure::replacing_snapshot,
@@ -196,6 +196,9 @@ fn step_before_postponing(inputs: &Inputs<'_>) -> Step {
         Step::Wait
     } else if is_listing_outdated(inputs) {
         Step::List
+    } else if record.is_yielding(now) && may_enforce_size_limit(instance, status) {
+        // A new base would take the space before the snapshot does.
+        if memory.is_cut_due() { Step::Upkeep } else { Step::Postpone }
     } else if (memory.is_upkeep_due() && !record.error.is_empty())
         || (memory.is_cut_due() && record.scan.sizes.needs_cut && may_enforce_size_limit(instance, status))
     {

@@ -41,6 +41,9 @@ pub struct ArchiveRecord {
     /// A lower limit in bytes, while scheduled snapshots need the space of an archive that has the default limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub squeezed_to: Option<u64>,
+    /// When a scheduled snapshot last needed all the space of such an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub asked_to_yield_at: Option<Timestamp>,
     /// Whether it may have the moment before most keys vanished. This is known only once its instance is being deleted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub precedes_key_drop: bool,

@@ -296,6 +296,10 @@ impl<'a> Scenario<'a> {
             self.host.restart_service();
             return Ok(());
         }
+        let may_yield = has_faults && self.host.record.max_mib.is_some() && self.host.cluster.is_some();
+        if may_yield && self.draw_event(15, "snapshot needs the archive's space") {
+            self.host.record.asked_to_yield_at = Some(self.host.now(&self.world));
+        }
         self.run_service(if has_faults { 15 } else { 0 })?;
         if self.world.rng.chance(200) {
             self.back_up()?;

@@ -85,6 +85,18 @@ pub fn plan_chores<'a>(
     chores
 }
 
+/// Plans the deletion of all moments that the size limit could drop, and of the newest ones too. Their timelines stay
+/// in the record as gaps, so "latest" does not pass over their writes silently.
+pub fn plan_yield<'a>(record: &ArchiveRecord, catalog: &'a Catalog, incarnation: u64) -> Vec<Chore<'a>> {
+    let may_go = |timeline: &&Timeline| is_own(record, timeline, incarnation) && record.may_drop(&timeline.id);
+    let delete_moments = |timeline: &'a Timeline| {
+        let bases = timeline.bases.iter().flat_map(|base| &base.objects);
+        let segments = timeline.segments.iter().map(|segment| &segment.object);
+        Chore::Delete { timeline, verify: None, objects: bases.chain(segments).cloned().collect() }
+    };
+    catalog.timelines.iter().filter(may_go).map(delete_moments).collect()
+}
+
 /// Keeps the newest base at or before `horizon`, and everything after it. A gap does not matter, because a missing object
 /// may come back.
 fn plan_trim(timeline: &Timeline, horizon: u64, cutoff: Timestamp) -> Option<Chore<'_>> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{ArchiveRecord, Shipped};
@@ -15,6 +16,9 @@ const BASES_PER_SIZE_LIMIT: u64 = 4;
 const LISTINGS_PER_SIZE_LIMIT: u64 = 8;
 /// A log below this size is replayed quickly, so it needs no new base however small the last one is.
 const MIN_LOG_BYTES_FOR_BASE: u64 = 256 << 20;
+
+/// A request to yield lapses soon, because only a cluster that has just served is known to have the archive's writes.
+const YIELD_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 /// The sizes in a listing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +44,13 @@ impl ArchiveRecord {
     /// The size limit of the settings.
     pub fn chosen_max_bytes(&self) -> Option<u64> {
         self.max_mib.map(|mib| mib.saturating_mul(1 << 20))
+    }
+
+    /// Whether a scheduled snapshot is waiting for all of the archive's space. Before the current timeline's first base,
+    /// an earlier timeline may have the newest data, so nothing is given up.
+    pub fn is_yielding(&self, now: Timestamp) -> bool {
+        let has_started = self.current.as_ref().is_some_and(|current| current.start.is_some());
+        has_started && self.asked_to_yield_at.is_some_and(|asked| now.duration_since(asked).abs() < YIELD_PERIOD)
     }
 
     /// Whether the size limit may drop this timeline: it is this service's, and has no writes that the newest one lacks.

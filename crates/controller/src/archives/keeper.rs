@@ -397,7 +397,12 @@ impl ArchiveMaintainer {
             .memory
             .is_scheduled_upkeep(self.uptime())
             .then(|| plan::without_newest_segments(&record, &catalog, now));
-        for chore in plan::plan_chores(&record, settled.as_ref().unwrap_or(&catalog), seen.incarnation, now) {
+        let chores = if may_cut && record.is_yielding(now) {
+            plan::plan_yield(&record, &catalog, seen.incarnation)
+        } else {
+            plan::plan_chores(&record, settled.as_ref().unwrap_or(&catalog), seen.incarnation, now)
+        };
+        for chore in chores {
             outcome = archive.run_chore(&chore, findings).await;
             if outcome.is_err() {
                 break;

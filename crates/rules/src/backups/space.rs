@@ -194,6 +194,19 @@ impl<'a> SnapshotAttempt<'a> {
         (limit < archive.max_bytes).then_some(limit)
     }
 
+    /// Whether this snapshot fits only if the default archive gives up all its moments. The archive's newest base is
+    /// as large as a snapshot, and it stops at its reserve, so it would otherwise block every later backup.
+    pub fn needs_whole_archive(&self, archive_bytes: u64, now: Timestamp) -> bool {
+        let own = self.policy_snapshots();
+        let Some(newest) = own.last().filter(|_| !self.holds_retention) else { return false };
+        let needed = RESERVE_BYTES + self.expected_bytes(newest);
+
+        let kept = self.protected_snapshots(&own, now);
+        let surplus = own.iter().filter(|one| self.policy.thins && !kept.contains(&*one.name));
+        let reachable = self.folder.free + surplus.map(|one| stored_bytes(one)).sum::<u64>();
+        reachable < needed && reachable + archive_bytes >= needed
+    }
+
     fn snapshots_in_folder(&self) -> impl Iterator<Item = &'a Snapshot> {
         self.snapshots.iter().filter(|one| one.location.as_ref() == Some(&self.folder.location))
     }

@@ -239,9 +239,8 @@ impl Keeper<'_> {
         let (now, host) = (self.host.now(self.world), &mut *self.host);
         host.record.window.advance(std::mem::take(&mut host.aged));
         host.record.record_ages(&catalog);
-        if plan::may_enforce_size_limit(&host.instance, &host.status)
-            && let Some(cut) = plan::plan_size_limit_cut(&host.record, &catalog)
-        {
+        let may_cut = plan::may_enforce_size_limit(&host.instance, &host.status);
+        if may_cut && let Some(cut) = plan::plan_size_limit_cut(&host.record, &catalog) {
             let mut needed = cut.verify.iter().map(|(_, base)| &base.objects[1].name);
             if let Some(data) = needed.find(|data| self.world.objects[*data].is_damaged) {
                 findings.damaged.insert(data.clone());
@@ -253,9 +252,12 @@ impl Keeper<'_> {
         }
         let is_routine = self.host.memory.is_scheduled_upkeep(self.host.uptime);
         let settled = is_routine.then(|| plan::without_newest_segments(&self.host.record, &catalog, now));
-        for chore in
+        let chores = if may_cut && self.host.record.is_yielding(now) {
+            plan::plan_yield(&self.host.record, &catalog, self.host.incarnation)
+        } else {
             plan::plan_chores(&self.host.record, settled.as_ref().unwrap_or(&catalog), self.host.incarnation, now)
-        {
+        };
+        for chore in chores {
             match chore {
                 Chore::Merge(timeline) => {
                     self.run_checked_chore(timeline, |keeper| keeper.merge_segments(timeline, &mut findings))?;
@@ -298,6 +300,11 @@ impl Keeper<'_> {
         // one.
         let is_cut = self.host.record.floors.contains_key(id)
             && self.host.record.owned.iter().any(|own| self.world.recoverable_writes(own).last() >= gone.last());
+        // An archive may yield even its newest data to a snapshot, if the cluster has that write or a later one.
+        let is_served = self.host.cluster.is_some_and(|cluster| Some(&cluster.data) >= gone.last());
+        if is_served && self.host.record.is_yielding(self.host.now(self.world)) {
+            return result;
+        }
         match gone.last().map(|data| (data, self.world.now.duration_since(self.world.writes[*data].at))) {
             Some((data, age)) if age < retention && !is_cut => {
                 Err(EarlyStop::Violation(format!("the write {data} of timeline {id} expires at the age of {age:#}")))

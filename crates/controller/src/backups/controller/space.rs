@@ -68,7 +68,7 @@ impl BackupController {
         };
 
         match attempt.decide(self.now()) {
-            SpaceDecision::Take => self.shrink_default_archive(&instance.value, &attempt).await.map(|()| true),
+            SpaceDecision::Take => self.shrink_default_archive(&instance.value, &attempt).await.map(|shrank| !shrank),
             SpaceDecision::Reserved { needed } => {
                 let reason = Fact::SpaceKeptForRestore { needed, free: folder.free };
                 record_refused_attempt(&self.world, snapshot.clone(), reason.english()).await?;
@@ -88,33 +88,47 @@ impl BackupController {
         }
     }
 
-    /// Sets the size to which the default archive is held, and gives the archive a few seconds to drop its oldest moments.
-    async fn shrink_default_archive(&self, instance: &Instance, attempt: &SnapshotAttempt<'_>) -> Result<()> {
+    /// Lowers the size to which the default archive is held, or asks it to yield all its space. Then gives it a few
+    /// seconds to do so. Returns whether it has shrunk, so that the disk must be measured again.
+    async fn shrink_default_archive(&self, instance: &Instance, attempt: &SnapshotAttempt<'_>) -> Result<bool> {
         let Some(archives) = self.world.archive.as_ref().filter(|_| instance.spec.meta.has_default_archive_limit())
         else {
-            return Ok(());
+            return Ok(false);
         };
         let is_in_folder =
             |record: &ArchiveRecord| record.locations.iter().all(|place| place.name == attempt.folder.location);
-        let Some(record) = archives.cached_record(instance).filter(is_in_folder) else { return Ok(()) };
-        let Some(max_bytes) = record.chosen_max_bytes() else { return Ok(()) };
+        let Some(record) = archives.cached_record(instance).filter(is_in_folder) else { return Ok(false) };
+        let Some(max_bytes) = record.chosen_max_bytes() else { return Ok(false) };
 
+        let store = self.world.store.as_ref();
         let stored_bytes = record.stored_bytes();
         let limit = attempt.archive_limit(DefaultArchive { stored_bytes, max_bytes, squeezed_to: record.squeezed_to });
-        if limit == record.squeezed_to {
-            return Ok(());
+        if limit != record.squeezed_to {
+            record::update(store, &self.id, |record| record.squeezed_to = limit).await?;
+            if limit.is_some_and(|limit| stored_bytes > limit) && self.has_archive_shrunk(instance, &record).await {
+                return Ok(true);
+            }
         }
-        record::update(self.world.store.as_ref(), &self.id, |record| record.squeezed_to = limit).await?;
 
-        let is_too_large = || {
-            archives.cached_record(instance).is_some_and(|now| {
-                limit.is_some_and(|limit| now.stored_bytes() > limit) && now.scan.bytes >= record.scan.bytes
-            })
-        };
-        for _ in (0..MAX_CUT_POLLS).take_while(|_| is_too_large()) {
+        let now = self.now();
+        if record.is_yielding(now) || !attempt.needs_whole_archive(stored_bytes, now) {
+            return Ok(false);
+        }
+        tracing::warn!(instance = %self.id, "deleting the default archive's moments, because the next snapshot needs their space");
+        record::update(store, &self.id, |record| record.asked_to_yield_at = Some(now)).await?;
+        Ok(self.has_archive_shrunk(instance, &record).await)
+    }
+
+    /// Waits a few seconds for a listing in which the archive is smaller than in `before`.
+    async fn has_archive_shrunk(&self, instance: &Instance, before: &ArchiveRecord) -> bool {
+        for _ in 0..MAX_CUT_POLLS {
+            let present = self.world.archive.as_ref().and_then(|archives| archives.cached_record(instance));
+            if present.is_some_and(|present| present.scan.bytes < before.scan.bytes) {
+                return true;
+            }
             tokio::time::sleep(CUT_POLL_INTERVAL).await;
         }
-        Ok(())
+        false
     }
 
     /// Marks `surplus` for deletion, unless the facts have changed while `successor` was read.

@@ -294,3 +294,29 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn archive_yields_everything_only_if_the_snapshot_then_fits() {
+    let mut disk = Disk::new(10_000);
+    assert!(disk.take(SIZE));
+    let yields = |free: u64, archive: u64, holds_retention: bool| {
+        let attempt = SnapshotAttempt {
+            policy: &disk.policy,
+            snapshots: &disk.snapshots,
+            folder: &Folder { free: free * MB, ..disk.folder() },
+            database_bytes: SIZE,
+            restore_bytes: 0,
+            has_archive: false,
+            is_retry: false,
+            holds_retention,
+            spared: &[],
+            running_time: RunningTime::default(),
+        };
+        attempt.needs_whole_archive(archive * MB, at(HOUR))
+    };
+
+    assert!(yields(110, 100, false));
+    assert!(!yields(160, 100, false));
+    assert!(!yields(110, 20, false));
+    assert!(!yields(110, 100, true));
+}
