@@ -38,6 +38,11 @@ export class ApiError extends Error {
     ].includes(this.code)
   }
 
+  /** Whether the message names this parameter of the request, as the cause or as a way out. */
+  namesParameter(name: string): boolean {
+    return this.spans.some((span) => span.Kind === 'parameter' && span.Value === name)
+  }
+
   /** A policy or a setting of the server refuses the request. */
   get isUnauthorized(): boolean {
     return this.code.split('.').includes('UnauthorizedOperation')

@@ -74,6 +74,14 @@ effects! {
         needs [DescribeEtcdPrometheusAccess];
     EXPOSES_METRICS: "makes the instance's metrics readable through a Prometheus", "可用于通过 Prometheus 读取该实例的指标",
         blocked by [DescribeEtcdMetrics];
+    SETS_USER_AND_ROLE: "creates or changes an etcd user and its role", "会创建或修改 etcd 用户及其角色",
+        needs [SetEtcdUser, SetEtcdRole];
+    ISSUES_CERTIFICATE: "issues a client certificate", "会签发客户端证书",
+        needs [IssueEtcdCertificate];
+    REVOKES_CERTIFICATES: "revokes the user's client certificates", "会吊销该用户的客户端证书",
+        blocked by [RevokeEtcdCertificate];
+    ENABLES_AUTH: "turns on etcd authentication", "会开启 etcd 认证",
+        needs [ModifyEtcdAttribute];
     CREATES_KEY_PAIR: "creates a key pair", "会创建密钥对",
         blocked by [CreateAccessKey];
 

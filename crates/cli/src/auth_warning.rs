@@ -40,7 +40,8 @@ pub fn describe_users_after_restore(restores_users: bool) -> &'static str {
     if restores_users {
         "etcd's users and roles are replaced with those in the backup, so deleted users and old passwords work again."
     } else {
-        "etcd's users and roles stay as they are, unless the cluster has lost data. They then come from the backup."
+        "etcd's users and roles stay as they are, unless the cluster has lost data. They then come from the backup, \
+         without the access that cetcd has taken away since."
     }
 }
 
@@ -83,7 +84,7 @@ pub fn warn_about_lost_users(client: &Client, id: &str, refused_before: &BTreeSe
         inform!(
             ui,
             "warning: the restored data has no role for {}, so etcd refuses their certificates. Give them access again \
-             with `cetcd auth grant`, or with `cetcd auth role set` and `cetcd auth user set`. Their certificates stay valid.",
+             with `cetcd auth grant --keep-certificates`. Their certificates stay valid.",
             one_line(&lost.join(", "))
         );
     }

@@ -34,7 +34,7 @@ use crate::{
     search::{Matches, Search},
     session::{Passwords, ROOT, Session, WRITE_TIMEOUT},
     snapshot,
-    users::{Change, Page, PageRequest, Role, User},
+    users::{Change, Page, PageRequest, Permission, Role, User},
 };
 
 impl ClusterClient {
@@ -338,6 +338,14 @@ impl ClusterReader for ClusterClient {
         self.run_data_request(through, |member| async move { member.users(part).await }).await
     }
 
+    async fn user_roles(&self, through: &[Target], name: &str) -> Result<Option<Vec<String>>> {
+        self.run_data_request(through, |member| async move { member.roles_of(name).await }).await
+    }
+
+    async fn role_permissions(&self, through: &[Target], name: &str) -> Result<Option<Vec<Permission>>> {
+        self.run_data_request(through, |member| async move { member.permissions_of(name).await }).await
+    }
+
     async fn user_names(&self, target: &Target) -> Result<Vec<String>> {
         self.run_on_member(target, |member| async move { member.user_names().await }).await
     }
@@ -355,10 +363,6 @@ impl ClusterReader for ClusterClient {
 impl DataWriter for ClusterClient {
     async fn edit(&self, through: &[Target], edit: &Edit) -> Result<Option<EditOutcome>> {
         self.send_edit(through, edit).await
-    }
-
-    async fn narrows_access(&self, through: &[Target], change: &Change) -> Result<bool> {
-        self.run_data_request(through, |member| async move { member.narrows_access(change).await }).await
     }
 
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cetcd_core::security::users::AUTH_PROBE_USER;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, GetOptions, MemberAddOptions};
 use futures::future::BoxFuture;
 use tokio::time::timeout;
@@ -35,8 +36,6 @@ pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The user and the role that may do everything.
 pub const ROOT: &str = "root";
-/// A user that does not exist. The error for its login shows whether authentication is on.
-const UNKNOWN_USER: &str = "cetcd-asks-whether-auth-is-on";
 /// The shortest pause after all passwords were refused. By default, an attempt costs the member 0.1 s of CPU time.
 const MIN_REFUSED_LOGIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_REFUSED_LOGIN_BACKOFF: Duration = Duration::from_mins(2);
@@ -429,8 +428,9 @@ impl Session {
     /// off.
     pub async fn auth_enabled(&self) -> Result<bool> {
         // etcd hashes no password for an unknown user, so this need not wait for other logins.
-        let log_in =
-            || async { self.client.auth_client().authenticate(UNKNOWN_USER.to_owned(), UNKNOWN_USER.to_owned()).await };
+        let log_in = || async {
+            self.client.auth_client().authenticate(AUTH_PROBE_USER.to_owned(), AUTH_PROBE_USER.to_owned()).await
+        };
         Ok(password_verdict(self.call(WRITE_TIMEOUT, log_in).await)?.is_some())
     }
 

@@ -21,7 +21,7 @@ use crate::{
     edit::{Edit, EditOutcome},
     feed::Feed,
     search::{Matches, Search},
-    users::{Change, Page, PageRequest, Role, User},
+    users::{Change, Page, PageRequest, Permission, Role, User},
 };
 
 /// Operations that change nothing in a cluster.
@@ -162,6 +162,18 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// Lists roles with their permissions.
     async fn roles(&self, through: &[Target], part: PageRequest) -> Result<Page<Role>, Error>;
+
+    /// The roles of one user. `None` if it does not exist.
+    async fn user_roles(&self, through: &[Target], name: &str) -> Result<Option<Vec<String>>, Error> {
+        let all = self.users(through, PageRequest::ALL).await?.items;
+        Ok(all.into_iter().find(|user| user.name == name).map(|user| user.roles))
+    }
+
+    /// The permissions of one role. `None` if it does not exist.
+    async fn role_permissions(&self, through: &[Target], name: &str) -> Result<Option<Vec<Permission>>, Error> {
+        let all = self.roles(through, PageRequest::ALL).await?.items;
+        Ok(all.into_iter().find(|role| role.name == name).map(|role| role.permissions))
+    }
 }
 
 /// Changes to a cluster's own data: keys, leases, users and roles. These are the only changes that handlers make
@@ -174,9 +186,6 @@ pub trait DataWriter: Send + Sync + 'static {
     /// Changes a user or a role. Fails with [`Error::NoSuchRole`], and changes nothing, if a user is given an unknown
     /// role.
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<(), Error>;
-
-    /// Whether the change would take access away from a client. No change does while authentication is off.
-    async fn narrows_access(&self, through: &[Target], change: &Change) -> Result<bool, Error>;
 }
 
 /// Changes to the cluster itself (membership, leadership, alarms, space and authentication), and the waits that they

@@ -1,10 +1,7 @@
 //! Applies the changes that give a restored cluster the users of the replaced one.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use cetcd_core::{
-    effects::user_step::{Plain, UserStep},
-    security::users::StoredPermission,
-};
+use cetcd_core::effects::user_step::{Plain, UserStep};
 use etcd_client::UserAddOptions;
 
 use crate::{
@@ -12,7 +9,7 @@ use crate::{
     answers::FailureKind,
     messages::SetPasswordHash,
     session::{Session, WRITE_TIMEOUT},
-    users::{Access, Permission, Role},
+    users::{Permission, Role},
 };
 
 impl Session {
@@ -21,7 +18,7 @@ impl Session {
             UserStep::DeleteUser(name) => self.delete_user(name).await,
             UserStep::DeleteRole(name) => self.delete_role(name).await,
             UserStep::SetRole { name, permissions } => {
-                let permissions = permissions.iter().map(to_permission).collect();
+                let permissions = permissions.iter().map(Permission::from).collect();
                 self.set_role(&Role { name: name.clone(), permissions }).await
             }
             UserStep::AddUser { name, password } => self.add_user(name, password.as_ref()).await,
@@ -49,13 +46,4 @@ impl Session {
             _ => Ok(()),
         }
     }
-}
-
-fn to_permission(stored: &StoredPermission) -> Permission {
-    let access = match (stored.reads, stored.writes) {
-        (true, true) => Access::ReadWrite,
-        (false, true) => Access::Write,
-        (_, false) => Access::Read,
-    };
-    Permission { access, from: stored.from.clone(), to: stored.to.clone() }
 }

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use cetcd_core::observed::divergence::UserCopy;
+use cetcd_core::{observed::divergence::UserCopy, security::users::StoredPermission};
 use etcd_client::{PermissionType, RoleRevokePermissionOptions};
 use futures::{StreamExt, TryStreamExt, stream};
 use zeroize::Zeroizing;
@@ -54,17 +54,22 @@ impl Permission {
     pub fn has_same_range(&self, other: &Self) -> bool {
         self.from == other.from && self.to == other.to
     }
+}
 
-    /// Whether it allows everything that `other` allows.
-    fn covers(&self, other: &Self) -> bool {
-        let reaches_end = match (self.to.as_slice(), other.to.as_slice()) {
-            ([0], _) => true,
-            ([], end) => end.is_empty() && self.from == other.from,
-            (_, [0]) => false,
-            (to, []) => other.from.as_slice() < to,
-            (to, end) => end <= to,
+impl From<&StoredPermission> for Permission {
+    fn from(stored: &StoredPermission) -> Self {
+        let access = match (stored.reads, stored.writes) {
+            (true, true) => Access::ReadWrite,
+            (false, true) => Access::Write,
+            (_, false) => Access::Read,
         };
-        (self.access == other.access || self.access == Access::ReadWrite) && self.from <= other.from && reaches_end
+        Self { access, from: stored.from.clone(), to: stored.to.clone() }
+    }
+}
+
+impl From<&Permission> for StoredPermission {
+    fn from(Permission { access, from, to }: &Permission) -> Self {
+        Self { from: from.clone(), to: to.clone(), reads: *access != Access::Write, writes: *access != Access::Read }
     }
 }
 
@@ -148,6 +153,9 @@ pub struct PageRequest {
 }
 
 impl PageRequest {
+    /// The whole list.
+    pub const ALL: Self = Self { offset: 0, limit: usize::MAX };
+
     fn select_page(self, mut names: Vec<String>) -> (Vec<String>, usize) {
         names.sort();
         let total = names.len();
@@ -201,7 +209,7 @@ impl Session {
     }
 
     /// Returns `None` if the role does not exist.
-    async fn permissions_of(&self, role: &str) -> Result<Option<Vec<Permission>>> {
+    pub async fn permissions_of(&self, role: &str) -> Result<Option<Vec<Permission>>> {
         let Some(role) = none_if_not_found(self.call_large(GetRole { name: role.to_owned() }).await)? else {
             return Ok(None);
         };
@@ -221,38 +229,6 @@ impl Session {
         let known = self.role_names().await?;
         let unknown = roles.iter().find(|role| !known.contains(role));
         unknown.map_or(Ok(()), |role| Err(Error::NoSuchRole { name: role.clone() }))
-    }
-
-    pub async fn narrows_access(&self, change: &Change) -> Result<bool> {
-        if !self.auth_enabled().await? {
-            return Ok(false);
-        }
-        match change {
-            Change::SetUser(wanted) => self.narrows_user(wanted).await,
-            Change::DeleteUser(name) => Ok(self.roles_of(name).await?.is_some()),
-            Change::SetRole(wanted) => {
-                let present = self.permissions_of(&wanted.name).await?.unwrap_or_default();
-                let is_kept = |old: &Permission| wanted.permissions.iter().any(|new| new.covers(old));
-                Ok(!present.iter().all(is_kept) && self.has_users(&wanted.name).await?)
-            }
-            Change::DeleteRole(name) => self.has_users(name).await,
-            Change::Check(_) => Ok(false),
-        }
-    }
-
-    async fn narrows_user(&self, wanted: &DesiredUser) -> Result<bool> {
-        let Some(present) = self.roles_of(&wanted.name).await? else { return Ok(false) };
-        if wanted.roles.as_ref().is_some_and(|kept| !present.iter().all(|role| kept.contains(role))) {
-            return Ok(true);
-        }
-        let Some(password) = &wanted.password else { return Ok(false) };
-        // A script may set the same password at every run. The check fails for a user that has no password.
-        Ok(!matches!(self.check_password(&wanted.name, password).await, Ok(Some(true))))
-    }
-
-    async fn has_users(&self, role: &String) -> Result<bool> {
-        let users = self.users(PageRequest { offset: 0, limit: usize::MAX }).await?;
-        Ok(users.items.iter().any(|user| user.roles.contains(role)))
     }
 
     pub async fn set_user(&self, wanted: &DesiredUser) -> Result<()> {
@@ -353,33 +329,4 @@ where
 {
     let read = stream::iter(names).map(read).buffered(MAX_CONCURRENT_READS);
     read.try_filter_map(|found| std::future::ready(Ok(found))).try_collect().await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{
-        Access::{Read, ReadWrite, Write},
-        *,
-    };
-
-    #[test]
-    fn permission_covers_only_its_own_keys_and_operations() {
-        let permission =
-            |(access, from, to): (Access, &str, &str)| Permission { access, from: from.into(), to: to.into() };
-        for (old, new, expected) in [
-            ((Read, "/a", "/b"), (Read, "/a", "/b"), true),
-            ((Read, "/a", "/b"), (ReadWrite, "/", "0"), true),
-            ((Read, "/a", ""), (Read, "/a", "/b"), true),
-            ((Read, "/a", "\0"), (Read, "\0", "\0"), true),
-            ((ReadWrite, "/a", "/b"), (Write, "/a", "/b"), false),
-            ((Read, "/a", "/c"), (Read, "/a", "/b"), false),
-            ((Read, "/a", "/c"), (Read, "/b", "/c"), false),
-            ((Read, "/a", "/b"), (Read, "/a", ""), false),
-            ((Read, "/b", ""), (Read, "/a", "/b"), false),
-            ((Read, "/b", ""), (Read, "/a", ""), false),
-            ((Read, "/a", "\0"), (Read, "/a", "/z"), false),
-        ] {
-            assert_eq!(permission(new).covers(&permission(old)), expected, "{old:?} to {new:?}");
-        }
-    }
 }

@@ -94,7 +94,7 @@ pub(crate) struct ObserverCache {
 }
 
 struct CachedAuthState {
-    on: bool,
+    on: Option<bool>,
     at: Timestamp,
     /// The instance's generation at that time. A new generation causes a new check.
     generation: u64,
@@ -146,7 +146,7 @@ pub(crate) async fn observe(
     memory.abandoned_in_a_row = 0;
     let refused = refused.or(not_let_in);
     memory.was_refused = refused.is_some();
-    let auth = observe_auth(world, instance, status, &through, memory).await;
+    let auth = observe_auth(world, instance, status, &through, membership.is_some(), memory).await;
 
     // The steps below fill in the other fields. The reconciler adds the signs, the budget, the archive and the jobs.
     let mut observed = Observed {
@@ -331,17 +331,18 @@ async fn observe_cluster(world: &World, instance: &Instance, through: &[Target],
     ClusterReport { membership, alarms, revision, refused }
 }
 
-/// Returns whether authentication is on, if the owner has ever configured it. The result is cached for a while, and is
-/// read again after each change of the desired state.
+/// Returns whether authentication is on, which the owner may also change with etcdctl. The result is cached for a while,
+/// and is read again after each change of the desired state.
 async fn observe_auth(
     world: &World,
     instance: &Instance,
     status: &Status,
     through: &[Target],
+    has_quorum: bool,
     memory: &mut ObserverCache,
 ) -> Option<bool> {
-    let matters = instance.spec.cluster.auth.is_managed() || status.restore_awaiting_auth(instance).is_some();
-    if !matters || instance.spec.requests.deleting || through.is_empty() {
+    let is_awaited = instance.spec.cluster.auth.is_managed() || status.restore_awaiting_auth(instance).is_some();
+    if !(is_awaited || has_quorum) || instance.spec.requests.deleting || through.is_empty() {
         return None;
     }
     let (now, generation) = (world.clock.now(), instance.generation);
@@ -352,9 +353,10 @@ async fn observe_auth(
     // A restore makes a new cluster, in which authentication may be off.
     let cluster_id = status.cluster_id;
     let is_same = |seen: &&CachedAuthState| (seen.generation, seen.cluster_id) == (generation, cluster_id);
-    let counts = |seen: &&CachedAuthState| is_same(seen) && lately(seen);
+    // A failed check can be slow, so it is repeated at once only if a rule waits for it.
+    let counts = |seen: &&CachedAuthState| is_same(seen) && lately(seen) && (seen.on.is_some() || !is_awaited);
     if let Some(seen) = memory.auth.as_ref().filter(counts) {
-        return Some(seen.on);
+        return seen.on;
     }
     let asked = world.reader.auth_enabled(through).await;
     let on = asked
@@ -362,7 +364,7 @@ async fn observe_auth(
             |error| tracing::debug!(instance = %instance.id, %error, "whether authentication is on is unknown"),
         )
         .ok();
-    memory.auth = on.map(|on| CachedAuthState { on, at: now, generation, cluster_id });
+    memory.auth = Some(CachedAuthState { on, at: now, generation, cluster_id });
     on
 }
 

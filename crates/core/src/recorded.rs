@@ -1,5 +1,6 @@
 //! The facts that the controller records. These types are stored, so every later release must read them.
 
+pub mod access_changes;
 pub mod alarms;
 pub mod backup;
 pub mod deletion;

@@ -12,7 +12,7 @@ use std::{
 use cetcd_core::{
     base::log_end::LogEnd,
     observed::stored_data::StoredData,
-    security::users::{Bcrypt, StoredPermission, StoredUser, UserTable},
+    security::users::{Bcrypt, StoredPermission, StoredUser, UserTable, merge_permissions},
 };
 use cetcd_wal::{Reader, Record};
 use prost::Message;
@@ -143,18 +143,16 @@ fn read_database(file: &File) -> io::Result<Database> {
 /// Returns the same access in a form that every version can grant. etcd may store a range twice, and older versions
 /// stored empty keys and empty ranges, which newer ones refuse.
 fn grantable(permissions: Vec<Permission>) -> Vec<StoredPermission> {
-    let mut ranges: BTreeMap<(Vec<u8>, Vec<u8>), (bool, bool)> = BTreeMap::new();
+    let mut valid = Vec::new();
     for Permission { kind, key, range_end } in permissions {
         // No key is empty, so the lowest one is a zero byte.
         let from = if key.is_empty() && !range_end.is_empty() { vec![0] } else { key };
         let has_keys = !from.is_empty() && (range_end.is_empty() || range_end == [0] || from < range_end);
         if has_keys && matches!(kind, READ | WRITE | READ_WRITE) {
-            let (reads, writes) = ranges.entry((from, range_end)).or_default();
-            *reads |= kind != WRITE;
-            *writes |= kind != READ;
+            valid.push(StoredPermission { from, to: range_end, reads: kind != WRITE, writes: kind != READ });
         }
     }
-    ranges.into_iter().map(|((from, to), (reads, writes))| StoredPermission { from, to, reads, writes }).collect()
+    merge_permissions(valid)
 }
 
 #[cfg(test)]

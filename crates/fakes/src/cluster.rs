@@ -209,10 +209,6 @@ impl DataWriter for FakeCluster {
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {
         self.0.change_users(through, change)
     }
-
-    async fn narrows_access(&self, _: &[Target], change: &Change) -> Result<bool> {
-        Ok(matches!(change, Change::DeleteUser(_) | Change::DeleteRole(_)))
-    }
 }
 
 #[async_trait]

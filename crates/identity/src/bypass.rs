@@ -12,6 +12,17 @@ pub const KEY_ACTIONS: [&str; 6] =
 pub const CREDENTIAL_ACTIONS: [&str; 3] = ["DescribeEtcdCredentials", "IssueEtcdCertificate", "SetEtcdUser"];
 
 impl Policy {
+    /// Whether the policy lets its holder download or issue a certificate of etcd's `root`, for some instance.
+    pub fn gives_root_certificate(&self) -> bool {
+        let with = |effect| self.statements.iter().filter(move |statement| statement.effect == effect);
+        let [download, issue, _] = CREDENTIAL_ACTIONS;
+        let gives = |allow: &Statement, action: &str| {
+            let blocks = |deny: &Statement| deny.matches_cetcd_action(action) || deny.matches_cetcd_action(download);
+            allow.matches_cetcd_action(action) && !with(Effect::Deny).any(|deny| blocks(deny) && deny.covers(allow))
+        };
+        with(Effect::Allow).any(|allow| gives(allow, download) || gives(allow, issue))
+    }
+
     /// Returns the actions on keys that this policy denies without also denying etcd credentials for the same resources
     /// and conditions.
     pub fn bypassable_denies(&self) -> Vec<&'static str> {
@@ -38,6 +49,26 @@ mod tests {
         let statements: Vec<_> = denies.iter().map(deny).collect();
         let document = format!(r#"{{"version":"2.0","statement":[{}]}}"#, statements.join(","));
         Policy::parse(&document).unwrap().bypassable_denies()
+    }
+
+    #[test]
+    fn wildcard_gives_the_root_certificate_unless_a_deny_covers_it() {
+        let one = "qcs::cetcd:::instance/etcd-abcd1234";
+        for (allowed, denied_on, gives) in [
+            ("Describe*", None, true),
+            ("IssueEtcdCertificate", None, true),
+            ("DescribeEtcdInstances", None, false),
+            ("*", Some("*"), false),
+            ("*", Some(one), true),
+        ] {
+            let statement = |effect: &str, action: &str, resource: &str| {
+                format!(r#"{{"effect":"{effect}","action":"cetcd:{action}","resource":"{resource}"}}"#)
+            };
+            let deny = denied_on.map(|resource| statement("deny", "DescribeEtcdCredentials", resource));
+            let all: Vec<_> = deny.into_iter().chain([statement("allow", allowed, "*")]).collect();
+            let document = format!(r#"{{"version":"2.0","statement":[{}]}}"#, all.join(","));
+            assert_eq!(Policy::parse(&document).unwrap().gives_root_certificate(), gives, "{document}");
+        }
     }
 
     #[test]

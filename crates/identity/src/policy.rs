@@ -2,7 +2,10 @@
 
 use std::sync::LazyLock;
 
-use cetcd_api::{ActionInfo, Product, Target};
+use cetcd_api::{
+    Action, ActionInfo, Product, Target,
+    actions::{GrantEtcdAccess, SetEtcdUser},
+};
 use cetcd_text::{Text, text};
 
 use crate::condition::{ConditionScope, Conditions};
@@ -47,7 +50,11 @@ impl Statement {
     /// Whether the statement's actions and conditions match the request. Resources are not checked.
     pub(crate) fn matches_action_and_conditions(&self, request: &Request<'_>) -> bool {
         let name = format!("{}:{}", request.service, request.action);
-        self.actions.iter().any(|action| action.matches(&name)) && self.conditions.are_met(&request.facts)
+        // A grant does only the work of other actions, and needs their permissions, so a policy need not name it.
+        let allows_grant = || self.effect == Effect::Allow && self.matches_cetcd_action(SetEtcdUser::INFO.name);
+        let is_implied = request.action == GrantEtcdAccess::INFO.name && allows_grant();
+        (is_implied || self.actions.iter().any(|action| action.matches(&name)))
+            && self.conditions.are_met(&request.facts)
     }
 
     /// Whether the statement's resources include `resource`. A deny of every possible ID, such as `instance/etcd-*` or

@@ -27,6 +27,7 @@ mod schema;
 mod status;
 mod subject;
 mod takeover;
+mod users;
 mod worker;
 
 use std::sync::{
@@ -35,7 +36,10 @@ use std::sync::{
 };
 
 use async_trait::async_trait;
-use cetcd_api::{Action, actions::CreateEtcdInstance};
+use cetcd_api::{
+    Action,
+    actions::{CreateEtcdInstance, GrantEtcdAccessRequest},
+};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
     desired::{owner::Owner, policy::Policy},
@@ -128,6 +132,18 @@ pub enum Error {
         /// The object's name.
         name: String,
     },
+    /// An etcd user or role that the resource did not create has the name of an entry in `spec.users`.
+    #[error("An etcd user or role of this name exists and was not changed. Delete it, or give the entry another name.")]
+    UserTaken,
+    /// `spec.users` has entries, but etcd would not enforce their prefixes.
+    #[error(
+        "Authentication is off, so every client would have full access. Turn it on with `spec.auth`, once all clients \
+         have a user."
+    )]
+    AuthOff,
+    /// Authentication is still being turned on, or the members are stopped.
+    #[error("The user is applied when the instance is running with authentication.")]
+    UsersPending,
     /// The resource's name is not a valid name for a Service.
     #[error(
         "No Service can have this resource's name. A Service name starts with a letter, has no dots, and has at most 63 \
@@ -277,6 +293,28 @@ pub trait Api: Send + Sync {
 
     /// Whether `password` is the one that the instance's root user should have.
     async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, Error>;
+
+    /// Whether an etcd user or role has the grant's name, and whether the grant would change either.
+    async fn compare_with_grant(
+        &self,
+        instance: &Instance,
+        grant: &GrantEtcdAccessRequest,
+    ) -> Result<(bool, bool), Error>;
+
+    /// Whether the etcd user can log in with this password.
+    async fn is_user_password(&self, instance: &Instance, name: &str, password: &str) -> Result<bool, Error>;
+
+    /// Records whether the resource manages the etcd user and the role `name`.
+    async fn set_declared(&self, id: &InstanceId, name: &str, is_declared: bool) -> Result<(), Error>;
+
+    /// Whether the user's certificate `serial` should be replaced now.
+    async fn needs_renewal(&self, id: &InstanceId, name: &str, serial: &str, now: Timestamp) -> Result<bool, Error>;
+
+    /// The serial numbers of the user's certificates that a member may accept.
+    async fn accepted_serials(&self, id: &InstanceId, name: &str, now: Timestamp) -> Result<Vec<String>, Error>;
+
+    /// Draws a password.
+    fn random_password(&self) -> String;
 
     /// The instance's status and open task.
     fn progress(&self, instance: &Instance, now: Timestamp) -> Progress;

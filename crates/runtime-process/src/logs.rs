@@ -9,6 +9,7 @@ use std::{
 };
 
 use cetcd_core::effects::member::{LogPage, LogRange};
+use cetcd_core::security::users::AUTH_PROBE_USER;
 
 use super::{files::ignore_not_found, member::blocking};
 
@@ -86,6 +87,12 @@ fn rotated_path(log: &Path, number: u32) -> PathBuf {
     name.into()
 }
 
+/// Whether a line belongs in a view of the log. etcd warns of each of cetcd's checks for authentication, and those
+/// warnings would push out the real ones.
+fn is_shown(line: &str) -> bool {
+    !(line.contains(AUTH_PROBE_USER) && line.contains("invalid authentication"))
+}
+
 /// The last `lines` lines of a log, up to 64 KiB. Empty if the log does not exist.
 pub fn tail(log: &Path, lines: usize) -> String {
     let read = || -> io::Result<Vec<u8>> {
@@ -97,7 +104,7 @@ pub fn tail(log: &Path, lines: usize) -> String {
         Ok(bytes)
     };
     let text = String::from_utf8_lossy(&read().unwrap_or_default()).into_owned();
-    let all: Vec<_> = text.lines().collect();
+    let all: Vec<_> = text.lines().filter(|line| is_shown(line)).collect();
     all[all.len().saturating_sub(lines)..].join("\n")
 }
 
@@ -121,7 +128,7 @@ pub fn last_run_output(log: &Path, start: u64) -> io::Result<String> {
             || (next.starts_with('\t') && next.contains(" +0x"))
             || (next.starts_with('\t') && line.ends_with("(...)"))
     };
-    let with_next = text.lines().zip(text.lines().skip(1).chain([""]));
+    let with_next = text.lines().zip(text.lines().skip(1).chain([""])).filter(|(line, _)| is_shown(line));
     let mut lines: Vec<&str> = with_next.filter(|(line, next)| !is_frame(line, next)).map(|(line, _)| line).collect();
     let first = if start > 0 && from == start { LAST_RUN_LINES_PER_END } else { 0 };
     if lines.len() > first + LAST_RUN_LINES_PER_END {
@@ -147,9 +154,10 @@ pub fn read_page(log: &Path, range: LogRange) -> io::Result<LogPage> {
     let read: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').filter(is_whole).take(most).collect();
     let next = start + read.iter().map(|line| line.len() as u64).sum::<u64>();
     let begins_within_a_line = range.from.is_none() && start > 0;
-    let left_out = read.len().saturating_sub(range.lines).max(begins_within_a_line.into());
-    let lines = read.iter().skip(left_out).map(|line| String::from_utf8_lossy(line).trim_end().to_owned());
-    Ok(LogPage { lines: lines.collect(), next })
+    let whole = read.iter().skip(begins_within_a_line.into()).map(|line| String::from_utf8_lossy(line));
+    let mut lines: Vec<String> = whole.filter(|line| is_shown(line)).map(|line| line.trim_end().to_owned()).collect();
+    lines.drain(..lines.len().saturating_sub(range.lines));
+    Ok(LogPage { lines, next })
 }
 
 #[cfg(test)]
@@ -158,6 +166,16 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn checks_for_authentication_push_no_line_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("etcd.log");
+        let probe = format!(r#"{{"msg":"invalid authentication was requested","user":"{AUTH_PROBE_USER}"}}"#);
+        fs::write(&log, format!("slow fsync\n{}", format!("{probe}\n").repeat(50))).unwrap();
+        assert_eq!(read_page(&log, LogRange { from: None, lines: 5 }).unwrap().lines, ["slow fsync"]);
+        assert_eq!(tail(&log, 5), "slow fsync");
+    }
 
     #[test]
     fn last_run_keeps_the_error_above_a_long_stack_dump() {

@@ -33,9 +33,12 @@ pub fn load(versions_dir: &Path) -> Vec<Advisory> {
         tracing::warn!(file = %path.display(), %error, "ignoring the advisories in this file; import the bundle again");
         Vec::new()
     });
-    // Releases may word the same advisory differently.
-    let unworded = |advisory: &Advisory| Advisory { summary: None, ..advisory.clone() };
-    brought.retain(|advisory| !carried.iter().any(|known| unworded(known) == unworded(advisory)));
+    // Releases may word the same advisory differently, and a later one may know of more affected versions.
+    let includes = |known: &Advisory, other: &Advisory| {
+        let reworded = Advisory { summary: known.summary.clone(), from: known.from.clone(), ..other.clone() };
+        known.from <= other.from && *known == reworded
+    };
+    brought.retain(|advisory| !carried.iter().any(|known| includes(known, advisory)));
     [carried, brought].concat()
 }
 
@@ -109,6 +112,7 @@ mod tests {
             ("CVE-2026-33343", true, [(4, 42), (5, 28), (6, 9)]),
             ("GHSA-xg4h-6gfc-h4m8", true, [(5, 33), (6, 14), (7, 1)]),
             ("CVE-2026-44283", true, [(4, 44), (5, 30), (6, 11)]),
+            ("PR 2", true, [(5, 37), (6, 18), (7, 5)]),
             ("GHSA-6vch-q96h-7gc3", false, [(5, 33), (6, 14), (7, 1)]),
             ("etcd/pull/214", false, [(4, 42), (5, 28), (6, 9)]),
             ("backend/backend.go", false, [(5, 37), (6, 18), (7, 5)]),
@@ -129,15 +133,26 @@ mod tests {
         let parse_all =
             |list: &str| list.split_whitespace().map(|one| one.parse().unwrap()).collect::<Vec<EtcdVersion>>();
         for (installed, downloads, version, fixes) in [
-            ("v3.5.16", "v3.5.30 v3.5.33 v3.6.18 v3.7.1", "v3.5.16", "v3.5.33 v3.6.18"),
+            ("v3.5.16", "v3.5.33 v3.5.37 v3.6.18 v3.7.1", "v3.5.16", "v3.5.37 v3.6.18"),
+            ("v3.5.16", "v3.5.33 v3.6.18", "v3.5.16", "v3.6.18"),
             ("v3.5.16", "", "v3.5.16", ""),
             ("v3.4.23", "v3.4.27 v3.6.18", "v3.4.23", "v3.6.18"),
             ("v3.3.25 v3.5.16", "", "v3.5.16", ""),
-            ("v3.5.33 v3.6.5", "v3.6.18", "v3.5.33", ""),
+            ("v3.5.37 v3.6.5", "v3.6.18", "v3.5.37", ""),
         ] {
             let available = parse_all(&format!("{installed} {downloads}"));
             let chosen = cetcd_etcd::lines::default_version(&parse_all(installed), &available, &carried).unwrap();
             assert_eq!((chosen.version.to_string(), chosen.fixes), (version.to_owned(), parse_all(fixes)));
+        }
+    }
+
+    #[test]
+    fn no_recommended_patch_of_a_maintained_line_has_a_bypass() {
+        let carried = parse(BUILT_IN_TOML).unwrap();
+        for line in cetcd_etcd::lines::all() {
+            let fix = cetcd_core::report::advisory::bypass_fix(&carried, &line.recommended).map(ToString::to_string);
+            assert_eq!(fix.as_deref(), (line.recommended.minor == 4).then_some("v3.5.37"), "{}", line.recommended);
+            assert!(!line.is_for_hosts || line.default == line.recommended);
         }
     }
 

@@ -22,6 +22,12 @@ pub(crate) async fn run_handler<T>(handling: impl Future<Output = Result<T, Erro
     }
 }
 
+/// Runs `change` as a dry run, and fails if it would be refused.
+pub(crate) async fn require_accepted<T>(change: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
+    let outcome = run_handler(Box::pin(change)).await;
+    if outcome.code() == Code::DryRunOperation { Ok(()) } else { Err(outcome) }
+}
+
 /// Whether the current request is a dry run. Needed for effects that bypass the [`RequestStore`].
 pub(crate) fn is_active() -> bool {
     UNDER_WAY.try_with(|()| ()).is_ok()

@@ -43,6 +43,29 @@ pub struct IssuedCertificate {
     /// Who requested it. Absent for the `root` certificate, and in records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issued_by: Option<Grantor>,
+    /// Its relation to its etcd user.
+    #[serde(default, skip_serializing_if = "Holding::is_plain")]
+    pub holding: Holding,
+}
+
+/// The facts that tie a certificate to an etcd user.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Holding {
+    /// The user for whom it was issued, if it names none.
+    pub unnamed_user: Option<String>,
+    /// Whether it was issued before a user of its name existed.
+    pub precedes_user: bool,
+    /// Whether its user was deleted. A later user of that name is another one.
+    pub has_lost_user: bool,
+    /// Whether another certificate was issued in its place.
+    pub is_replaced: bool,
+}
+
+impl Holding {
+    fn is_plain(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl InstanceCertificates {
@@ -69,16 +92,28 @@ impl InstanceCertificates {
 }
 
 impl IssuedCertificate {
+    /// The etcd user for whom it was issued, unless that user was deleted.
+    pub fn holder(&self) -> Option<&str> {
+        let name = self.common_name.as_deref().or(self.holding.unnamed_user.as_deref());
+        name.filter(|_| !self.holding.has_lost_user)
+    }
+
+    /// Whether two thirds of its lifetime have passed.
+    pub fn is_old(&self, now: Timestamp) -> bool {
+        self.until.duration_since(now) <= self.until.duration_since(self.issued_at) / 3
+    }
+
     fn validity(&self) -> Validity {
         Validity { from: self.issued_at, until: self.until }
     }
 
     /// The facts that its expiry warning depends on, if it was issued on request.
     pub fn as_client(&self) -> ClientCertificate {
+        let needs_no_warning = self.revocation.is_some() || self.holding.has_lost_user || self.holding.is_replaced;
         ClientCertificate {
             serial: self.serial.clone(),
             validity: self.validity(),
-            origin: Origin::Requested { user: self.common_name.clone(), revoked: self.revocation.is_some() },
+            origin: Origin::Requested { user: self.common_name.clone(), revoked: needs_no_warning },
         }
     }
 }

@@ -19,6 +19,7 @@
 //! - [`seal`] keeps secrets encrypted at rest: values that hold secrets are sealed before they are
 //!   put, under a key that is not in the store.
 
+pub mod access_changes;
 pub mod ancestry;
 pub mod callers;
 pub mod carried;

@@ -5,6 +5,9 @@ instance:
   # Fields of the EtcdInstance's spec. They override the values below. Example: {backup: {intervalSeconds: 3600}}
   # An upgrade keeps the etcd version unless you set `version` here. With Argo CD, always set it.
   spec: {}
+  # The applications, each with its own etcd user and the Secret NAME-user-USER. They need root's password below.
+  # Example: [{name: web, readPrefixes: [/config/], writePrefixes: [/web/]}]. `[]` removes all, and null changes nothing.
+  users: null
   # The ID of an imported instance for the resource to take over.
   id: ""
   # Start an empty instance although the PVC data-NAME-0 of an earlier etcd exists.

@@ -199,9 +199,9 @@ export const configuration = {
   'cluster.roles': 'etcd roles',
   'cluster.root': 'cetcd uses root to manage the cluster. You can change the root password on the Configuration tab.',
   'cluster.userLost':
-    'While authentication is on, clients that authenticate as this user lose access immediately. Certificates for this user are not revoked.',
+    'The certificates of this user are revoked, and its clients lose access immediately. While authentication is off, revoke them first.',
   'cluster.certificatesRemain':
-    'Certificates for the deleted user are still valid: {serials}. They have full access while authentication is off, and identify any later user with the same name. Revoke them on the Connect tab.',
+    'Some members still accept these revoked certificates: {serials}. The Connect tab shows when that has ended.',
   'cluster.users': 'etcd users',
   'ca.certificate': 'CA certificate and its chain (tls.crt)',
   'ca.key': 'Private key of the CA (tls.key)',

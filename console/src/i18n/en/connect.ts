@@ -54,7 +54,6 @@ export const connect = {
   'grant.title': 'Give an application access',
   'grant.name': 'Application name',
   'grant.nameHint': 'The name of its etcd user and role. If they exist, they keep their other roles and permissions.',
-  'grant.shared': 'The role of this name also belongs to {users}, who would get this access too. Choose another name.',
   'grant.read': 'Prefixes to read',
   'grant.write': 'Prefixes to read and write',
   'grant.prefixHint': 'One on each line.',
@@ -72,8 +71,7 @@ export const connect = {
   'grant.bypass':
     'etcd {version} has a known bug that lets users bypass their permissions. It is fixed in {fixed}. {advice}',
   'grant.acceptBypass': 'Accept the risk of this version',
-  'grant.partly':
-    'This stopped half-way: the role has its permissions, but you have no certificate yet. Choose Grant access again to do the rest.',
+  'grant.keepCertificates': 'Keep the existing certificates with this name, and give them this access',
   'grant.password': 'Password for root',
   'grant.passwordHint':
     'Optional. Without one, root keeps its password or gets a random one. Its certificate keeps working.',

@@ -23,12 +23,16 @@ export const users = {
     "The user's key pairs stop working immediately. Certificates that the user issued or downloaded, and snapshots that the user shared, stay usable. If the user downloaded an instance's root certificate, rotate that instance's CA.",
   'remaining.title': 'Remaining access',
   'remaining.hint':
-    "Some client certificates or snapshot shares still work. Revoke a certificate on the instance's Connect tab, and stop a share in its snapshot list.",
+    "Some credentials or snapshot shares still work. Revoke a certificate on the instance's Connect tab, and stop a share in its snapshot list.",
   'remaining.unknown': 'The remaining client certificates and snapshot shares could not be listed. Check each instance.',
   'remaining.unlisted': 'Not shown because of your permissions or the length of the list: {count}',
   'remaining.type': 'Type',
   'remaining.certificate': 'Certificate',
   'remaining.ca': 'Supplied CA (replace it on the Connect tab)',
+  'remaining.root': 'Downloaded root certificate (rotate the CA on the Connect tab)',
+  'remaining.keyPair': 'Key pair of another user (disable it)',
+  'remaining.password': 'Password of an etcd user (change it)',
+  'remaining.open': 'Instance that needs no credentials',
   'remaining.share': 'Snapshot share',
   'remaining.name': 'Serial number, snapshot or fingerprint',
   'remaining.grantee': 'etcd user or account',
@@ -80,6 +84,9 @@ export const users = {
   'policy.editTitle': 'Edit {name}',
   'policy.present': 'Present version',
   'policy.document': 'Policy document',
+  'policy.givesRoot':
+    "This policy gives the certificate of etcd's root, which can read, write and delete every key. To prevent that, allow neither DescribeEtcdCredentials nor IssueEtcdCertificate.",
+  'policy.noRoot': "This policy does not give the certificate of etcd's root.",
   'policy.documentHint':
     'Use Tencent Cloud CAM policy syntax. A request is denied unless a statement allows it, and a deny overrides an allow. Changes take effect immediately.',
   'policy.preset': 'Preset',

@@ -187,9 +187,8 @@ export const configuration: Record<keyof typeof en, string> = {
   'cluster.roleLost': '拥有此角色的用户将失去相应权限。',
   'cluster.roles': 'etcd 角色',
   'cluster.root': 'cetcd 使用 root 管理集群。可在“配置”页修改 root 密码。',
-  'cluster.userLost': '开启身份认证时，以此用户身份认证的客户端将立即失去访问权限。此用户的证书不会被吊销。',
-  'cluster.certificatesRemain':
-    '已删除用户的以下证书仍然有效：{serials}。未开启身份认证时，这些证书拥有全部权限；日后创建同名用户时，它们也能以该用户的身份访问。请在“连接”页签中吊销。',
+  'cluster.userLost': '此用户的证书将被吊销，其客户端将立即失去访问权限。未开启身份认证时，请先吊销这些证书。',
+  'cluster.certificatesRemain': '部分成员仍接受以下已吊销的证书：{serials}。可在“连接”页签中查看吊销何时生效。',
   'cluster.users': 'etcd 用户',
   'ca.certificate': 'CA 证书及其证书链（tls.crt）',
   'ca.key': 'CA 的私钥（tls.key）',

@@ -14,16 +14,17 @@ import { Status } from '../../ui/Status'
 import { Scrolling, Table } from '../../ui/Table'
 import { ExactTime } from '../../ui/Time'
 import { Button, RowButton } from '../../ui/td'
-import { given, numberOf, useForm } from '../../ui/useForm'
+import { numberOf, useForm } from '../../ui/useForm'
 import { IssuedFiles } from './Credentials'
-import { AuthWarning, GrantAccess } from './GrantAccess'
+import { AuthState, useEnforcement } from './Enforcement'
+import { GrantAccess, type Issued } from './GrantAccess'
 
 export function IssuedCertificates({ id }: { id: string }) {
   const t = useT()
   const issued = useRead('DescribeEtcdCertificates', { InstanceId: id }, { interval: CALM })
   const [issuing, setIssuing] = useState(false)
   const [granting, setGranting] = useState(false)
-  const [credential, setCredential] = useState<EtcdCredential>()
+  const [files, setFiles] = useState<Issued>()
   const [revoking, setRevoking] = useState<EtcdCertificate>()
   const certificates = issued.data?.Certificates ?? []
   return (
@@ -47,11 +48,18 @@ export function IssuedCertificates({ id }: { id: string }) {
       {issued.error && <Failure error={issued.error} retry={() => void issued.refetch()} />}
       {issued.data && certificates.length === 0 && <p className="quiet">{t('certificates.none')}</p>}
       {certificates.length > 0 && <CertificateTable certificates={certificates} onRevoke={setRevoking} />}
-      {granting && <GrantAccess id={id} onClose={() => setGranting(false)} />}
-      {issuing && <Issue id={id} onIssued={setCredential} onClose={() => setIssuing(false)} />}
-      {credential && (
-        <IssuedFiles title={t('certificates.issued')} credential={credential} onClose={() => setCredential(undefined)}>
-          <AuthWarning id={id} />
+      {granting && <GrantAccess id={id} onIssued={setFiles} onClose={() => setGranting(false)} />}
+      {issuing && <Issue id={id} onIssued={setFiles} onClose={() => setIssuing(false)} />}
+      {files && (
+        <IssuedFiles
+          title={t(files.otherRoles ? 'grant.done' : 'certificates.issued')}
+          credential={files.credential}
+          onClose={() => setFiles(undefined)}
+        >
+          {!!files.otherRoles?.length && (
+            <Alert theme="warning" message={t('grant.otherRoles', { roles: files.otherRoles.join(', ') })} />
+          )}
+          <AuthState id={id} task={files.task} />
         </IssuedFiles>
       )}
       {revoking && <Revoke id={id} certificate={revoking} onClose={() => setRevoking(undefined)} />}
@@ -110,12 +118,16 @@ interface DialogProps {
   onClose: () => void
 }
 
-function Issue({ id, onIssued, onClose }: DialogProps & { onIssued: (credential: EtcdCredential) => void }) {
+function Issue({ id, onIssued, onClose }: DialogProps & { onIssued: (issued: Issued) => void }) {
   const t = useT()
   const [user, setUser] = useState('')
   const [days, setDays] = useState('365')
-  const request = { InstanceId: id, Days: numberOf(days), ...given({ CommonName: user.trim() }) }
-  const form = useForm('IssueEtcdCertificate', request, ({ Credential }) => onIssued(Credential as EtcdCredential))
+  const name = user.trim()
+  const [choices, controls] = useEnforcement(id, name)
+  const request = { InstanceId: id, Days: numberOf(days), ...(name && { CommonName: name, ...choices }) }
+  const form = useForm('IssueEtcdCertificate', request, ({ Credential }, task) =>
+    onIssued({ credential: Credential as EtcdCredential, task: 'EnableAuth' in request ? task : undefined }),
+  )
   return (
     <FormDialog title={t('certificates.issue')} form={form} submit={t('certificates.issue')} onClose={onClose}>
       <Field label={t('certificates.user')} hint={t('certificates.userHint')} problem={form.problem('CommonName')}>
@@ -124,6 +136,7 @@ function Issue({ id, onIssued, onClose }: DialogProps & { onIssued: (credential:
       <Field label={t('certificates.days')} problem={form.problem('Days')} required>
         {(control) => <Input {...control} value={days} onChange={setDays} inputMode="numeric" />}
       </Field>
+      {name && controls}
     </FormDialog>
   )
 }

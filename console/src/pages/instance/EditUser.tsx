@@ -13,6 +13,7 @@ import { Alert } from '../../ui/Notice'
 import { Checkbox } from '../../ui/td'
 import { given, useForm } from '../../ui/useForm'
 import { useConflict } from '../../ui/useUnchanged'
+import { KeepCertificates } from '../connect/Enforcement'
 
 interface Props {
   id: string
@@ -30,10 +31,12 @@ export function EditUser({ id, user, roles, onClose }: Props) {
   const [name, setName] = useDraft('user name', user.Name)
   const [password, setPassword] = useState('')
   const [chosen, setChosen] = useDraft('user roles', user.Roles)
+  const [keepsCertificates, setKeepsCertificates] = useState(false)
   const form = useForm('SetEtcdUser', {
     InstanceId: id,
     ...(isNew ? { Name: name.trim(), CreateOnly: true } : { Name: user.Name, ExpectedRoles: seen.Roles }),
     Roles: chosen,
+    ...(keepsCertificates && { KeepCertificates: true }),
     ...given({ Password: password }),
   })
   useConflict(form, async () => {
@@ -80,6 +83,7 @@ export function EditUser({ id, user, roles, onClose }: Props) {
         </div>
       </Group>
       {seen !== user && <Alert theme="info" role="status" message={t('cluster.present')} />}
+      <KeepCertificates error={form.error} checked={keepsCertificates} onChange={setKeepsCertificates} />
     </FormDialog>
   )
 }

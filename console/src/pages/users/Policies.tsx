@@ -1,4 +1,4 @@
-import { useState } from 'react'
+import { useEffect, useState } from 'react'
 import { call } from '../../api/client'
 import { useReadAll } from '../../api/lists'
 import { useRead } from '../../api/queries'
@@ -9,6 +9,7 @@ import { Code } from '../../ui/Copy'
 import { Field, Group } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
+import { Alert } from '../../ui/Notice'
 import { Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { useForm } from '../../ui/useForm'
@@ -17,11 +18,16 @@ import { Listing } from './Listing'
 
 /** A preset is there for every account and cannot be changed. */
 const PRESET = 2
+const TYPING_PAUSE_MS = 200
 
-const EXAMPLE = `{
+/** The ID of `QcloudCetcdReadOnlyAccess`, from which a new policy starts. */
+const READ_ONLY_PRESET = 102
+
+/** The start of a new policy for somebody who may not read that preset. */
+const LIST_ONLY = `{
   "version": "2.0",
   "statement": [
-    { "effect": "allow", "action": "cetcd:Describe*", "resource": "*" }
+    { "effect": "allow", "action": "cetcd:DescribeEtcdInstances", "resource": "*" }
   ]
 }`
 
@@ -83,7 +89,28 @@ interface WriteProps {
 }
 
 /** A new policy, or another document for one that is there. What is wrong with it the server says. */
-function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
+function Write({ policy, document, onClose }: WriteProps) {
+  const preset = useRead('GetPolicy', { PolicyId: READ_ONLY_PRESET }, { enabled: document === undefined })
+  if (document === undefined && preset.isPending) return null
+  const start = preset.data ? JSON.stringify(JSON.parse(preset.data.PolicyDocument), null, 2) : LIST_ONLY
+  return <WriteForm {...(policy && { policy })} document={document ?? start} onClose={onClose} />
+}
+
+/** Says whether the policy gives root's certificate. The form reports an invalid document when it is saved. */
+function RootCertificateNotice({ document }: { document: string }) {
+  const t = useT()
+  const [settled, setSettled] = useState(document)
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(document), TYPING_PAUSE_MS)
+    return () => clearTimeout(timer)
+  }, [document])
+  const checked = useRead('CheckPolicy', { PolicyDocument: settled })
+  if (!checked.data || settled !== document) return null
+  if (!checked.data.GivesRootCertificate) return <p className="quiet">{t('policy.noRoot')}</p>
+  return <Alert theme="warning" role="alert" message={t('policy.givesRoot')} />
+}
+
+function WriteForm({ policy, document, onClose }: WriteProps & { document: string }) {
   const t = useT()
   const [name, setName] = useDraft('policy name', policy?.PolicyName ?? '')
   const [text, setText] = useDraft('policy document', document)
@@ -119,6 +146,7 @@ function Write({ policy, document = EXAMPLE, onClose }: WriteProps) {
           <Textarea {...control} className="mono" rows={12} value={text} onChange={setText} spellCheck={false} />
         )}
       </Field>
+      <RootCertificateNotice document={text} />
       {notice}
       {present !== undefined && (
         <Group label={t('policy.present')}>

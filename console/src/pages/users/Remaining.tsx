@@ -1,4 +1,4 @@
-// The certificates and snapshot shares that still work after a user or role was deleted.
+// The credentials and snapshot shares that still work after a user or role was deleted.
 
 import { useHasRegions } from '../../api/features'
 import type { DeleteUserResponse } from '../../api/types'
@@ -9,13 +9,21 @@ import { InstanceName, useInstanceNames } from '../InstanceName'
 
 export type Deleted = Pick<DeleteUserResponse, 'RemainingAccess' | 'RemainingAccessCount'>
 
-const TYPES: Record<string, Key> = { certificate: 'remaining.certificate', ca: 'remaining.ca' }
+const TYPES: Record<string, Key> = {
+  certificate: 'remaining.certificate',
+  ca: 'remaining.ca',
+  'root-certificate': 'remaining.root',
+  'key-pair': 'remaining.keyPair',
+  'etcd-password': 'remaining.password',
+  'open-instance': 'remaining.open',
+  'snapshot-share': 'remaining.share',
+}
 
 export function Remaining({ deleted }: { deleted: Deleted }) {
   const t = useT()
   const { RemainingAccess: listed, RemainingAccessCount: count } = deleted
   const names = useInstanceNames()
-  const hasRegions = useHasRegions(listed?.map((row) => row.Region))
+  const hasRegions = useHasRegions(listed?.map((row) => row.Region).filter(Boolean))
   if (!listed) return <Alert theme="warning" role="alert" message={t('remaining.unknown')} />
   if (!count) return null
   const unlisted = count - listed.length
@@ -30,12 +38,15 @@ export function Remaining({ deleted }: { deleted: Deleted }) {
             columns={[
               {
                 title: t('remaining.type'),
-                cell: (row) => t(TYPES[row.Type] ?? 'remaining.share'),
+                cell: (row) => {
+                  const key = TYPES[row.Type]
+                  return key ? t(key) : row.Type
+                },
               },
               { title: t('nav.region'), shown: hasRegions, cell: (row) => row.Region },
               {
                 title: t('column.instance'),
-                cell: (row) => <InstanceName id={row.InstanceId} name={names.get(row.InstanceId)} />,
+                cell: (row) => (row.InstanceId ? <InstanceName id={row.InstanceId} name={names.get(row.InstanceId)} /> : '–'),
               },
               { title: t('remaining.name'), className: 'mono wrap', cell: (row) => row.Name },
               { title: t('remaining.grantee'), cell: (row) => row.Grantee || '–' },

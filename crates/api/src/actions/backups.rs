@@ -268,8 +268,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot, 1 to 128 characters. Required unless PointInTime or Latest is set.
             "SnapshotName" snapshot_name: Option<String> => length(1, 128), example("test");
-            /// A moment in the instance's archive to restore instead. The restore first builds a snapshot of that moment,
-            /// which is kept until you delete it.
+            /// A moment in the instance's archive to restore instead. The restore first builds a snapshot of that moment.
+            /// After a restore in place, that is kept until you delete it.
             "PointInTime" point_in_time: Option<EtcdPointInTime>;
             /// Restores the newest data. While the instance serves and has lost nothing, that is its current data: a new
             /// instance gets it from a new snapshot unless a backup has it, and a restore in place is refused. Otherwise
@@ -285,7 +285,8 @@ action! {
             /// unreadable.
             "SkipBackup" skip_backup: Option<bool> => example("false");
             /// Replaces etcd's users, roles and passwords with those in the backup. Without it, a restore in place keeps
-            /// the present ones if the cluster serves and has lost no data. A new instance always has the backup's.
+            /// the present ones if the cluster serves and has lost no data, and otherwise takes the backup's without the
+            /// access that cetcd has taken away since. A new instance always has the backup's.
             "RestoreUsers" restore_users: Option<bool> => example("false");
             /// The password that the etcd user root had when the snapshot was taken, 1 to 72 characters. Only with
             /// `NewInstance`. cetcd needs it if the instance takes no client certificates, authentication was on, and
@@ -298,7 +299,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot that is restored.
             "SnapshotName" snapshot_name: String => example("test");
-            /// Whether that snapshot is taken for this restore. It is kept until you delete it.
+            /// Whether that snapshot is taken for this restore. For a new instance, it expires a week after that has a
+            /// verified backup.
             "TakesSnapshot" takes_snapshot: bool => example("false");
             /// If the archive is restored: when the archiver observed that state.
             "RestoredTime" restored_time: Option<String> => example("2026-11-29T20:14:59.8Z");

@@ -8,13 +8,14 @@ use crate::{
 action! {
     /// Issues a client certificate for an application. The certificate can identify an etcd user or no user. Clients of
     /// etcd's JSON gateway need one without a user when authentication is on. RevokeEtcdCertificate revokes one
-    /// certificate, and RotateEtcdCredentials invalidates all of them.
+    /// certificate, and RotateEtcdCredentials invalidates all of them. The first certificate of a user with limited
+    /// access is refused if etcd would not enforce the limits. A later one is never refused for that.
     changes IssueEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: RECORDS except [External, Deleting],
-        effects: [GIVES_DATA_ACCESS],
+        effects: [GIVES_DATA_ACCESS, ENABLES_AUTH by ["EnableAuth"], SETS_ROOT_PASSWORD by ["RootPassword"]],
         extension: true,
-        errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
+        errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: IssueEtcdCertificateRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
@@ -22,6 +23,22 @@ action! {
             "CommonName" common_name: Option<String> => length(0, 64), example("app");
             /// Validity in days, 1 to 3650. The certificate never outlives its CA.
             "Days" days: u64 => range(1, 3650), example("365");
+            /// Leaves the name out of the certificate, as clients of the JSON gateway need. It is still revoked when the
+            /// user in CommonName is deleted. Default: false.
+            "OmitName" omit_name: Option<bool> => example("false");
+            /// Serial number of a certificate of the same user that this one replaces. That one stays valid, but its
+            /// expiry is not warned of.
+            "Replaces" replaces: Option<String> => length(1, 64), example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
+            /// Turns on etcd authentication if it is off. A task does that after the response. Default: false.
+            "EnableAuth" enable_auth: Option<bool> => example("false");
+            /// Continues although authentication is off, so that the user has full access until it is turned on.
+            /// Default: false.
+            "EnableAuthLater" enable_auth_later: Option<bool> => example("false");
+            /// Continues although the instance's etcd version lets users bypass their permissions. Default: false.
+            "AcceptBypass" accept_bypass: Option<bool> => example("false");
+            /// With EnableAuth: the password of root, 1 to 72 characters. Default: the stored one, or a random one if
+            /// root does not exist.
+            "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
         }
         response: IssueEtcdCertificateResponse {
             /// The certificate, its private key, and the CA certificates for verifying the members. The private key is

@@ -1,7 +1,7 @@
 //! Actions for etcd's users and roles. All are extensions.
 
 use crate::{
-    structures::{EtcdCertificate, EtcdPermission, EtcdPermissionBypass, EtcdRole, EtcdUser},
+    structures::{EtcdCertificate, EtcdCredential, EtcdPermission, EtcdPermissionBypass, EtcdRole, EtcdUser},
     values::OpenConnections,
 };
 
@@ -91,6 +91,8 @@ action! {
             /// Refuses the request unless the user exists and has exactly these roles, at most 100, in any order. Cannot
             /// be combined with CreateOnly.
             "ExpectedRoles" expected_roles: Option<Vec<String>> => items(0, 100), example("[\"app\"]");
+            /// Creates a new user although its name has valid certificates, which then get its access. Default: false.
+            "KeepCertificates" keep_certificates: Option<bool> => example("false");
         }
         response: SetEtcdUserResponse {
             /// How the open client connections end. Null if the change took no access away, so they stay open.
@@ -138,12 +140,13 @@ action! {
 }
 
 action! {
-    /// Deletes an etcd user. Succeeds if the user does not exist. The user's certificates are not revoked. They have full
-    /// access while authentication is off, and identify any later user with the same name. All clients must
-    /// reconnect.
+    /// Revokes the certificates that were issued for an etcd user, and deletes the user. Succeeds if the user does not
+    /// exist. While authentication is off, the request is refused if the user has valid certificates, because their
+    /// clients still work. All clients must reconnect.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
         states: MEMBERS except [External, Migrating, Finishing, Restoring],
+        effects: [REVOKES_CERTIFICATES by ["Name"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdUserRequest {
@@ -153,9 +156,11 @@ action! {
             "Name" name: String => length(1, 128), example("app");
         }
         response: DeleteEtcdUserResponse {
-            /// The certificates for this user name that members still accept. Null if the caller may not call
+            /// The revoked certificates that some members still accept. Null if the caller may not call
             /// DescribeEtcdCertificates, or if they could not be read.
             "Certificates" certificates: Option<Vec<EtcdCertificate>>;
+            /// Number of certificates that this request revoked.
+            "RevokedCount" revoked_count: Option<u64> => example("1");
             /// How the open client connections end. Null if the change took no access away, so they stay open.
             "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
         }
@@ -184,5 +189,72 @@ action! {
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app"}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+    }
+}
+
+action! {
+    /// Gives an application access in one request: a role and a user of the same name, and optionally a certificate. An
+    /// existing user and role keep their other roles and permissions. The request can be repeated after any failure. A
+    /// first certificate or wider access is refused if etcd would not enforce the limits. A policy that allows
+    /// SetEtcdUser and SetEtcdRole need not name this action.
+    changes GrantEtcdAccess in "etcd" {
+        access: Secret on Instance("InstanceId"),
+        states: MEMBERS except [External, Migrating, Finishing, Restoring],
+        effects: [
+            GIVES_DATA_ACCESS, SETS_USER_AND_ROLE, ISSUES_CERTIFICATE by ["Days"], ENABLES_AUTH by ["EnableAuth"],
+            SETS_ROOT_PASSWORD by ["RootPassword"],
+        ],
+        extension: true,
+        errors: [
+            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound,
+            ResourceUnavailable,
+        ],
+        request: GrantEtcdAccessRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Name of the user and of its role, 1 to 128 characters, or to 64 with a certificate.
+            "Name" name: String => length(1, 128), example("app");
+            /// The permissions to add, 1 to 100. The role can have 100 in all.
+            "Permissions" permissions: Vec<EtcdPermission> => items(1, 100),
+                example(r#"[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]"#);
+            /// Removes the role's other permissions and the user's other roles. Default: false.
+            "Exclusive" exclusive: Option<bool> => example("false");
+            /// Issues a certificate for the user that is valid for this many days, 1 to 3650. Default: no certificate.
+            "Days" days: Option<u64> => range(1, 3650), example("365");
+            /// The password of a new user, 1 to 72 characters. An existing user keeps its password.
+            "InitialPassword" initial_password: Option<String> => length(1, 72), sensitive(), example("123");
+            /// Creates a new user although its name has valid certificates, which then get its access. Default: false.
+            "KeepCertificates" keep_certificates: Option<bool> => example("false");
+            /// Turns on etcd authentication if it is off. A task does that after the response. Default: false.
+            "EnableAuth" enable_auth: Option<bool> => example("false");
+            /// Continues although authentication is off, so that the user has full access until it is turned on.
+            /// Default: false.
+            "EnableAuthLater" enable_auth_later: Option<bool> => example("false");
+            /// Continues although the instance's etcd version lets users bypass their permissions. Default: false.
+            "AcceptBypass" accept_bypass: Option<bool> => example("false");
+            /// With EnableAuth: the password of root, 1 to 72 characters. Default: the stored one, or a random one if
+            /// root does not exist.
+            "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
+        }
+        response: GrantEtcdAccessResponse {
+            /// Whether the user was created, and so has InitialPassword.
+            "Created" created: bool => example("true");
+            /// All roles of the user.
+            "Roles" roles: Vec<String> => example("[\"app\"]");
+            /// All permissions of the role.
+            "Permissions" permissions: Vec<EtcdPermission>;
+            /// Whether etcd authentication is on, or is being turned on.
+            "AuthEnabled" auth_enabled: bool => example("true");
+            /// With Days: the certificate and its private key, which is returned only this once.
+            "Credential" credential: Option<EtcdCredential>;
+            /// Serial number of that certificate, in hexadecimal.
+            "SerialNumber" serial_number: Option<String> => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
+            /// When that certificate expires.
+            "ExpiresAt" expires_at: Option<String> => example("2027-12-23T10:54:12Z");
+            /// How the open client connections end. Null if the request took no access away.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app","Permissions":[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]}"#,
+        example_response: r#"{"Response":{"Created":true,"Roles":["app"],"Permissions":[{"Type":"readwrite","Key":"/app/","Scope":"prefix","RangeEnd":null,"Encoding":"utf-8"}],"AuthEnabled":true,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

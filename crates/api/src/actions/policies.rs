@@ -214,6 +214,27 @@ action! {
 }
 
 action! {
+    /// Says what a policy document would give, without storing it. No permission is required.
+    reads CheckPolicy in "policy" {
+        product: Cam,
+        access: Read on Caller,
+        extension: true,
+        errors: [InvalidParameterValue],
+        request: CheckPolicyRequest {
+            /// The policy document as JSON, at most 6144 bytes.
+            "PolicyDocument" policy_document: String => length(1, 6144), multiline(),
+                example(r#"{"version":"2.0","statement":[{"effect":"allow","action":"cetcd:*","resource":"*"}]}"#);
+        }
+        response: CheckPolicyResponse {
+            /// Whether its holder can get a certificate of the etcd user root for some instance, and with it every key.
+            "GivesRootCertificate" gives_root_certificate: bool => example("true");
+        }
+        example_request: r#"{"PolicyDocument":"{\"version\":\"2.0\",\"statement\":[{\"effect\":\"allow\",\"action\":\"cetcd:*\",\"resource\":\"*\"}]}"}"#,
+        example_response: r#"{"Response":{"GivesRootCertificate":true,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
     /// Lists the account's stored policies and trust policies that would be rejected if they were saved again, for
     /// example because a deny can never match. They still apply as written.
     reads ListPolicyProblems in "policy" {

@@ -44,8 +44,8 @@ structure! {
         /// The affected version.
         "Version" version: String => example("v3.5.16");
         /// The first patch that fixes all its known bypasses.
-        "FixedVersion" fixed_version: String => example("v3.5.33");
+        "FixedVersion" fixed_version: String => example("v3.5.37");
         /// How to get a fixed version on this server, in the language of the request.
-        "Advice" advice: String => example("To upgrade, run `cetcd upgrade etcd-abcd1234 v3.5.33`.");
+        "Advice" advice: String => example("To upgrade, run `cetcd upgrade etcd-abcd1234 v3.5.37`.");
     }
 }

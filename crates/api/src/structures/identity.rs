@@ -227,8 +227,8 @@ structure! {
     /// This structure is a cetcd extension.
     out RemainingAccess {
         /// Kind of access: `certificate`, `snapshot-share`, or `ca` for a supplied CA, whose key can issue more certificates.
-        /// SignOutWebIdentity also returns `root-certificate`, `key-pair`, `etcd-password`, and `open-instance` for an
-        /// instance that needs no credentials. A key pair has no region or instance.
+        /// Also `root-certificate`, `key-pair`, `etcd-password`, and `open-instance` for an instance that needs no
+        /// credentials. A key pair has no region or instance.
         "Type" kind: String => example("certificate");
         /// Region of the instance.
         "Region" region: String => example("ap-guangzhou");

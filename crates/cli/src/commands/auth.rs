@@ -1,6 +1,7 @@
 //! `cetcd auth`: etcd's own authentication. A password is never an argument, because every user of the machine can read
 //! arguments.
 
+pub mod enforcement;
 mod grant;
 pub mod status;
 mod users;

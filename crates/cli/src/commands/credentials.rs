@@ -32,6 +32,7 @@ use crate::{
     change::{Wait, request_and_wait},
     client::Client,
     client_needs::{self, Connection},
+    commands::auth::enforcement::{Choices, Enforcement},
     confirm,
     declaration::{CalledElsewhere, Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, WRITES_FILES, With, Without, warn},
@@ -142,6 +143,8 @@ struct Issue {
     #[arg(long, value_name = "DIR")]
     #[arg(add = CalledElsewhere(&["out", "to"]))]
     write: Option<PathBuf>,
+    #[command(flatten)]
+    enforcement: Enforcement,
     #[command(flatten)]
     shown: Shown,
 }
@@ -262,23 +265,32 @@ pub fn pem_texts(credential: &EtcdCredential) -> [&str; 3] {
 
 fn issue(client: &Client, issue: &Issue) -> Result<()> {
     let ui = client.ui();
-    let request = IssueEtcdCertificateRequest {
-        instance_id: issue.id.clone(),
-        common_name: issue.user.clone(),
-        days: issue.days,
-    };
+    let request =
+        |Choices { enable_auth, enable_auth_later, accept_bypass, root_password }| IssueEtcdCertificateRequest {
+            instance_id: issue.id.clone(),
+            common_name: issue.user.clone(),
+            days: issue.days,
+            enable_auth,
+            enable_auth_later,
+            accept_bypass,
+            root_password,
+            ..Default::default()
+        };
     // The private key is returned only once, so do everything that can fail before the request.
     ensure!(
         issue.write.is_some() || !issue.shown.hides_key(ui),
         "the private key is available only once, and is not printed on a terminal by default. Add --write DIR to save \
          it, or --show-key to print it. No certificate was issued"
     );
+    let user = issue.user.as_deref().unwrap_or_default();
+    let choices =
+        issue.enforcement.choose(client, &issue.id, user, |choices| client.check_with_dry_run(&request(choices)))?;
     let prepare = |dir| CredentialsDir::prepare(client, &issue.id, issue.shown.address, dir, issue.shown.owner);
     let place = issue.write.as_deref().map(prepare).transpose()?;
     if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run() && !issue.shown.replace) {
         confirm_replacing(client, &issue.id, issue.user.as_deref().filter(|user| !user.is_empty()), dir)?;
     }
-    let answer = client.call(&request)?;
+    let answer = issue.enforcement.send(client, &issue.id, &choices, || client.call(&request(choices.clone())))?;
     let credential = &answer.credential;
     let expiry = ui.format_time(&answer.expires_at);
     inform!(ui, "The client certificate expires at {expiry}. Issue a new one before then.");

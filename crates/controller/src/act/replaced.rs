@@ -59,6 +59,7 @@ pub(super) async fn save_users(world: &World, subject: &Subject<'_>, begun: &mut
     if status.cluster_id.is_none() || begun.again.is_some() {
         return Ok(txn);
     }
+    begun.replaced.shared_revision = status.revision_before_rollback();
     let (copies, error) = read_copies(world, subject).await;
     let users = newest_users(&copies);
     begun.replaced.had_auth = users.is_some_and(|users| users.auth_enabled);

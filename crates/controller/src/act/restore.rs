@@ -473,9 +473,10 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         };
         finished.record(&mut status.past_restores);
     }
-    let access_notes = Box::pin(restored_access::settle(world, subject, &snapshot, &serving, &mut status)).await?;
+    let (access_notes, txn) =
+        Box::pin(restored_access::settle(world, subject, &snapshot, &serving, &mut status)).await?;
     status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?)).and(watch_notes);
-    let txn = Txn::new().replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));
+    let txn = txn.replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));
     let txn = release_snapshot_hold(world, restore, txn, |snapshot| {
         if restore.source == *id {
             snapshot.raised_to = snapshot.raised_to.max(lowest);

@@ -1,16 +1,23 @@
 //! Settles the users and the authentication of a restored cluster, while its endpoint is still closed.
 
+use std::collections::BTreeSet;
+
 use cetcd_cluster::Target;
 use cetcd_core::{
     Status,
     desired::instance::Restore,
     effects::user_step::UserStep,
-    recorded::{backup::Snapshot, lineage::ancestry::Source, status::Restoring},
+    recorded::{
+        access_changes::{Place, RestoredData, UsersAfterRestore},
+        backup::Snapshot,
+        lineage::ancestry::Source,
+        status::Restoring,
+    },
     report::reason::{Fact, Reason},
     security::users::UserTable,
 };
-use cetcd_rules::backups::replaced::{PasswordSources, plan_users};
-use cetcd_store::{Txn, kept_users, passwords::RootPasswords, records};
+use cetcd_rules::backups::replaced::{PasswordSources, UserPlan, plan_users};
+use cetcd_store::{Txn, access_changes, kept_users, passwords::RootPasswords, records};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::{
@@ -27,19 +34,30 @@ const MAX_LISTED_USERS: usize = 200;
 const MAX_NAME_CHARS: usize = 100;
 
 /// Gives the cluster its users, and turns authentication on if its source had it on. `serving` are the members that
-/// serve it, and `next` is the status that finishes the restore. Returns what the owner has to know.
+/// serve it, and `next` is the status that finishes the restore. Returns what the owner has to know, and the writes that
+/// go with that status.
 pub(super) async fn settle(
     world: &World,
     subject: &Subject<'_>,
     snapshot: &Snapshot,
     serving: &[u32],
     next: &mut Status,
-) -> Result<Reason> {
+) -> Result<(Reason, Txn)> {
     let instance = &subject.instance.value;
     let (restore, begun) = (requested_restore(subject)?, restore_in_progress(subject)?);
     let targets: Vec<Target> = serving.iter().map(|ordinal| subject.target(*ordinal)).collect::<Result<_>>()?;
 
-    let mut notes = if begun.replaced.has_saved_users && !restore.restores_users {
+    let users = match (restore.restores_users, begun.replaced.has_saved_users) {
+        (true, _) => UsersAfterRestore::OfBackup,
+        (false, true) => UsersAfterRestore::Kept,
+        (false, false) => UsersAfterRestore::Limited,
+    };
+    let mut changes = access_changes::get(world.store.as_ref(), &world.sealer, &instance.id).await?;
+    let source = Source::from_snapshot(snapshot, restore.moment.as_deref()).unwrap_or_default();
+    let end = Place::new(source.branch.as_ref(), source.revision, source.index);
+    let data = RestoredData { end, shared_revision: begun.replaced.shared_revision };
+
+    let mut notes = if users == UsersAfterRestore::Kept {
         keep_users(world, subject, serving, &targets, next).await?
     } else {
         // Setting the password again would undo a later change with etcdctl.
@@ -49,7 +67,12 @@ pub(super) async fn settle(
         {
             applied.cluster_id = cluster_id;
         }
-        list_users(world, &targets).await.into()
+        let mut ended = None;
+        if users == UsersAfterRestore::Limited && changes.value.may_revive_access(&data) {
+            let restored = read_restored_users(world, subject, serving).await?;
+            ended = end_access_again(world, &targets, &restored, &changes.value.limit(&data, &restored)).await?;
+        }
+        Reason::from(ended).and(list_users(world, &targets).await)
     };
 
     // If the owner has asked for a state, the planner applies it before it opens the endpoint.
@@ -61,7 +84,37 @@ pub(super) async fn settle(
         }
         next.auth_seen_after = Some(restore.id.clone());
     }
-    Ok(notes)
+
+    let Some(branch) = next.branch().filter(|_| changes.revision > 0) else { return Ok((notes, Txn::new())) };
+    changes.value.settle(&data, &branch, users);
+    Ok((notes, access_changes::replace(&world.sealer, &instance.id, changes)))
+}
+
+/// Takes away the access that `restored` has beyond `limited`, and names the users and roles that had some.
+async fn end_access_again(
+    world: &World,
+    targets: &[Target],
+    restored: &UserTable,
+    limited: &UserTable,
+) -> Result<Option<Fact>> {
+    // Both tables have the same passwords, so none is drawn.
+    let plan =
+        plan_users(restored, limited, &PasswordSources { takes_hashes: false, root: None, random: &String::new });
+    apply_plan(world, targets, &plan).await?;
+
+    let users = restored.users.iter().filter(|(name, user)| limited.users.get(*name) != Some(user));
+    let roles = restored.roles.iter().filter(|(name, role)| limited.roles.get(*name) != Some(role));
+    let names: BTreeSet<&String> = users.map(|(name, _)| name).chain(roles.map(|(name, _)| name)).collect();
+    let names: Vec<String> = names.into_iter().cloned().collect();
+    Ok((!names.is_empty()).then(|| Fact::AccessEndedAgain { names: list(&names) }))
+}
+
+async fn apply_plan(world: &World, targets: &[Target], plan: &UserPlan) -> Result<()> {
+    for stage in plan.stages() {
+        let sequences: Vec<_> = stage.into_iter().map(|steps| apply_in_order(world, targets, steps).boxed()).collect();
+        stream::iter(sequences).buffer_unordered(MAX_CONCURRENT_USERS).try_collect::<()>().await?;
+    }
+    Ok(())
 }
 
 /// Whether the restored data is from after the last password that cetcd gave root.
@@ -125,10 +178,7 @@ async fn keep_users(
         let root = root.filter(|_| !gives_up_root);
         plan_users(&restored, &kept, &PasswordSources { takes_hashes, root, random: &random })
     };
-    for stage in plan.stages() {
-        let sequences: Vec<_> = stage.into_iter().map(|steps| apply_in_order(world, targets, steps).boxed()).collect();
-        stream::iter(sequences).buffer_unordered(MAX_CONCURRENT_USERS).try_collect::<()>().await?;
-    }
+    apply_plan(world, targets, &plan).await?;
 
     // Root has its former password again, so cetcd must not reset one that was changed with etcdctl.
     let replaced_cluster = restore_in_progress(subject)?.replaced.cluster_id;

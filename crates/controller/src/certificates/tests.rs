@@ -176,6 +176,7 @@ fn client_certificates_of_a_withdrawn_ca_are_left_out() {
         authority: authority.to_owned(),
         revocation: None,
         issued_by: None,
+        holding: cetcd_store::issued::Holding::default(),
     };
     let current = inspect(&all.authority.cert).unwrap().key_id;
     all.downloaded = Some(certificate("01", &current));

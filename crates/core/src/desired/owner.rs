@@ -29,6 +29,9 @@ pub struct Owner {
     /// read owners and could not parse that name in `fields`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sets_storage_class: bool,
+    /// Whether the resource has `spec.users`. It is no [`Field`] for the same reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lists_users: bool,
     /// The restores in place. They outlive a resource, so that one with the same manifest does not repeat them.
     #[serde(default, skip_serializing_if = "Restores::is_empty")]
     pub restores: Restores,

@@ -138,6 +138,12 @@ impl Status {
         self.recorded_branch.as_deref().cloned().or_else(|| derived::unrecorded_branch(self))
     }
 
+    /// After a rollback that the owner has not accepted: the last revision that the cluster may share with its earlier
+    /// history.
+    pub fn revision_before_rollback(&self) -> Option<i64> {
+        self.has_lost_history().then(|| self.history.fall.as_ref().map_or(0, Fall::last_shared_revision))
+    }
+
     /// Whether the cluster has the history `branch`.
     pub fn is_on_branch(&self, branch: Option<&Branch>) -> bool {
         self.branch().zip(branch).is_some_and(|(own, other)| own.id == other.id)

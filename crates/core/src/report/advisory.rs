@@ -27,7 +27,7 @@ pub struct Advisory {
     /// Overrides the severity that the kind implies.
     #[serde(default)]
     pub severity: Option<Severity>,
-    /// The CVE or GHSA ID, if the bug bypasses etcd's authentication and so affects only clusters that use it.
+    /// The ID of its CVE, its GHSA or its fix, if the bug bypasses etcd's authentication and so affects only clusters that use it.
     ///
     /// This is not a kind, because earlier releases refuse a bundle with a kind that they do not know.
     #[serde(default)]

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The name of etcd's superuser, and of its role.
 pub const ROOT: &str = "root";
 
+/// The unknown user as whom cetcd logs in to find out whether authentication is on. etcd logs a warning each time.
+pub const AUTH_PROBE_USER: &str = "cetcd-asks-whether-auth-is-on";
+
 /// A cluster's users and roles.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UserTable {
@@ -42,6 +45,49 @@ pub struct StoredPermission {
     pub writes: bool,
 }
 
+impl StoredPermission {
+    /// The first key after the range. `None` if the range has no end.
+    fn end(&self) -> Option<Vec<u8>> {
+        match self.to.as_slice() {
+            [] => Some([self.from.as_slice(), &[0]].concat()),
+            [0] => None,
+            to => Some(to.to_vec()),
+        }
+    }
+
+    fn ends_within(&self, other: &Self) -> bool {
+        other.end().is_none_or(|limit| self.end().is_some_and(|end| end <= limit))
+    }
+
+    /// Whether it allows everything that `other` allows.
+    pub fn covers(&self, other: &Self) -> bool {
+        let has_operations = self.reads >= other.reads && self.writes >= other.writes;
+        has_operations && self.from <= other.from && other.ends_within(self)
+    }
+
+    /// The access that both allow, if there is any.
+    pub fn intersection(&self, other: &Self) -> Option<Self> {
+        let from = self.from.clone().max(other.from.clone());
+        let shorter = if self.ends_within(other) { self } else { other };
+        let has_keys = shorter.end().is_none_or(|end| from < end);
+
+        let reads = self.reads && other.reads;
+        let writes = self.writes && other.writes;
+        (has_keys && (reads || writes)).then(|| Self { from, to: shorter.to.clone(), reads, writes })
+    }
+}
+
+/// Merges the permissions for the same range, because etcd keeps only one of them, and sorts the result.
+pub fn merge_permissions(all: impl IntoIterator<Item = StoredPermission>) -> Vec<StoredPermission> {
+    let mut ranges: BTreeMap<(Vec<u8>, Vec<u8>), (bool, bool)> = BTreeMap::new();
+    for permission in all {
+        let (reads, writes) = ranges.entry((permission.from, permission.to)).or_default();
+        *reads |= permission.reads;
+        *writes |= permission.writes;
+    }
+    ranges.into_iter().map(|((from, to), (reads, writes))| StoredPermission { from, to, reads, writes }).collect()
+}
+
 /// The hash of a password, in bcrypt's text form.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bcrypt(pub String);
@@ -49,5 +95,34 @@ pub struct Bcrypt(pub String);
 impl fmt::Debug for Bcrypt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Bcrypt(redacted)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn permission((access, from, to): (&str, &str, &str)) -> StoredPermission {
+        StoredPermission { from: from.into(), to: to.into(), reads: access.contains('r'), writes: access.contains('w') }
+    }
+
+    #[test]
+    fn intersection_has_only_common_keys_and_operations() {
+        for (one, other, common) in [
+            (("r", "/a", "/b"), ("rw", "/", "0"), Some(("r", "/a", "/b"))),
+            (("r", "/a", ""), ("r", "/a", "/b"), Some(("r", "/a", ""))),
+            (("r", "/a", "\0"), ("r", "\0", "\0"), Some(("r", "/a", "\0"))),
+            (("rw", "/a", "/c"), ("w", "/b", "\0"), Some(("w", "/b", "/c"))),
+            (("r", "/a", "/b"), ("w", "/a", "/b"), None),
+            (("r", "/b", ""), ("r", "/a", "/b"), None),
+            (("r", "/a", ""), ("r", "/ab", ""), None),
+        ] {
+            let one = permission(one);
+            let other = permission(other);
+            let common = common.map(permission);
+            assert_eq!(one.intersection(&other), common);
+            assert_eq!(other.intersection(&one), common);
+            assert_eq!(other.covers(&one), common.as_ref() == Some(&one));
+        }
     }
 }

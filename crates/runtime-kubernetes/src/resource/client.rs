@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{
     Api,
-    api::{DynamicObject, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
+    api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, WatchEvent, WatchParams},
     core::NamespaceResourceScope,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -35,6 +35,11 @@ pub struct RequestError {
 impl RequestError {
     pub(super) fn is_conflict(&self) -> bool {
         self.code == Some(409)
+    }
+
+    /// Whether a permission or an admission policy refused the request.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self.code, Some(400 | 403 | 422))
     }
 }
 
@@ -158,6 +163,27 @@ impl Client {
         let (api, name) = (Api::<K>::namespaced(self.kube.clone(), namespace), object.meta().name.clone());
         let (name, how, patch) = (name.unwrap_or_default(), PatchParams::default(), Patch::Merge(object));
         self.send_request(describe_operation("change", namespace, object), api.patch(&name, &how, &patch))
+            .await
+            .map(drop)
+    }
+
+    /// Replaces the entries of a Secret that `data` names, unless the Secret has changed. A null removes one.
+    pub async fn patch_secret(&self, namespace: &str, secret: &Secret, data: Value) -> Result<(), RequestError> {
+        let api = Api::<Secret>::namespaced(self.kube.clone(), namespace);
+        let name = secret.metadata.name.clone().unwrap_or_default();
+        let patch =
+            Patch::Merge(json!({ "metadata": { "resourceVersion": secret.metadata.resource_version }, "data": data }));
+        let doing = describe_operation("change", namespace, secret);
+        self.send_request(doing, api.patch(&name, &PatchParams::default(), &patch)).await.map(drop)
+    }
+
+    /// Deletes the object, unless it has been recreated with another UID.
+    pub async fn delete<K: BuiltinKind>(&self, namespace: &str, object: &K) -> Result<(), RequestError> {
+        let api = Api::<K>::namespaced(self.kube.clone(), namespace);
+        let name = object.meta().name.clone().unwrap_or_default();
+        let only_this = DeleteParams::default()
+            .preconditions(Preconditions { uid: object.meta().uid.clone(), resource_version: None });
+        self.send_request(describe_operation("delete", namespace, object), api.delete(&name, &only_this))
             .await
             .map(drop)
     }

@@ -24,9 +24,9 @@ use super::{
 use crate::{manifests::CLIENT_PORT, object::string_map};
 
 /// Annotation: the name of the resource that an object was created for. A restore from a backup drops owner references.
-const RESOURCE_ANNOTATION: &str = "cetcd.io/resource";
+pub const RESOURCE_ANNOTATION: &str = "cetcd.io/resource";
 /// How often an object that was up to date is read again.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub struct ConnectionChecks {
@@ -46,7 +46,7 @@ pub fn secret_value<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
 }
 
 /// The instance that a connection Secret points at.
-fn instance_id_from_secret(secret: &Secret) -> Option<InstanceId> {
+pub fn instance_id_from_secret(secret: &Secret) -> Option<InstanceId> {
     let host = cetcd_core::base::url::host(secret_value(secret, "endpoint")?);
     InstanceId::parse(host.split_once('.')?.0)
 }
@@ -77,7 +77,23 @@ fn url(instance: &Instance, host: &str) -> String {
     format!("{scheme}://{host}:{CLIENT_PORT}")
 }
 
+/// The URL that the connection Secrets have.
+pub fn endpoint(instance: &Instance) -> String {
+    url(instance, &service_host(instance))
+}
+
 impl Reconciler<'_> {
+    /// The CAs and root's certificate. `None` without TLS, and until they are issued.
+    pub async fn root_credential(self, instance: &Instance) -> Result<Option<EtcdCredential>, Error> {
+        // The Secrets are updated at every renewal, so this read must not cause or clear an expiry warning.
+        let request = DescribeEtcdCredentialsRequest {
+            instance_id: instance.id.to_string(),
+            temporary: Some(true),
+            ..Default::default()
+        };
+        Ok(self.query_api(&request).await?.credentials.into_iter().flatten().next())
+    }
+
     fn secret_name(self) -> String {
         format!("{}-connection", self.resource.name())
     }
@@ -103,13 +119,7 @@ impl Reconciler<'_> {
         if !has_served && memory.unneeded.is_some_and(|at| at.elapsed() < RECHECK_INTERVAL) {
             return Ok(());
         }
-        // The Secret is updated at every renewal, so this read must not cause or clear an expiry warning.
-        let request = DescribeEtcdCredentialsRequest {
-            instance_id: instance.id.to_string(),
-            temporary: Some(true),
-            ..Default::default()
-        };
-        let pair = self.query_api(&request).await?.credentials.into_iter().flatten().next();
+        let pair = self.root_credential(instance).await?;
         let is_complete = pair.is_some() || !instance.spec.cluster.security.https;
         let data = self.secret_data(instance, pair);
         if memory.secret.as_ref().is_some_and(|(at, written)| at.elapsed() < RECHECK_INTERVAL && *written == data) {
@@ -145,7 +155,7 @@ impl Reconciler<'_> {
     }
 
     fn secret_data(self, instance: &Instance, files: Option<EtcdCredential>) -> BTreeMap<String, String> {
-        let mut data = string_map([("endpoint", &url(instance, &service_host(instance)))]);
+        let mut data = string_map([("endpoint", &endpoint(instance))]);
         let Some(files) = files else { return data };
 
         data.insert("ca.crt".to_owned(), files.ca_cert.unwrap_or_default());

@@ -41,7 +41,12 @@ impl Reconciler<'_> {
     /// happen if the instance is protected or paused, or if cetcd has lost its permissions there.
     pub async fn finalize(self, instance: Option<&Instance>, memory: &mut ReconcilerState) -> Result<(), Error> {
         let Self { round, resource } = self;
-        let Some(instance) = instance else { return self.set_finalizer(false).await };
+        let Some(instance) = instance else {
+            if resource.spec.deletion_policy == DeletionPolicy::Delete {
+                self.delete_user_secrets().await;
+            }
+            return self.set_finalizer(false).await;
+        };
         if resource.spec.deletion_policy == DeletionPolicy::Retain {
             return self.release_ownership(instance).await;
         }

@@ -25,6 +25,7 @@ use super::{
     restore::{self, Outcome},
     schema::{EtcdInstance, InstanceStatus},
     status::{self, MEMBERS_SPREAD, NOT_SERVED, NoteCondition, Report},
+    users,
 };
 
 /// Annotation: the ID of the resource's instance. Unlike the status, it survives a backup and restore of the resource.
@@ -43,6 +44,7 @@ pub struct ReconcilerState {
     missing_backup: restore::MissingBackup,
     archive: restore::LastRefusal,
     pub connection: connection::ConnectionChecks,
+    pub users: users::UserChecks,
     pub events: events::PublishedEvents,
 }
 
@@ -265,7 +267,8 @@ impl<'a> Reconciler<'a> {
         let Self { round, resource } = self;
         let premature_restore = self.premature_restore(instance, &mut memory.missing_backup).await?;
         let (is_premature, fields) = (premature_restore.is_some(), requests::owned_fields(&resource.spec));
-        let owner = Owner { premature_restore, ..Owner::with_fields(resource.key(), fields) };
+        let lists_users = resource.spec.users.is_some();
+        let owner = Owner { lists_users, premature_restore, ..Owner::with_fields(resource.key(), fields) };
         round.api.set_owner(instance, owner).await?;
         if resource.annotation(INSTANCE_ID_ANNOTATION) != Some(instance.id.as_str()) {
             round
@@ -286,6 +289,7 @@ impl<'a> Reconciler<'a> {
         self.restore_or_change(instance, &progress, is_premature, &mut report, memory).await;
         let secret = self.ensure_connection_secret(instance, has_served, &mut memory.connection).await;
         report.refusal = report.refusal.or(secret.err());
+        Box::pin(self.apply_users(instance, &progress.status, has_served, &mut report, &mut memory.users)).await;
         let address = self.ensure_service_address(instance, &mut report, &mut memory.connection).await;
         report.status.address = address.as_ref().ok().cloned();
         report.service = Some(address.map(drop));

@@ -94,6 +94,7 @@ pub struct InstanceSpec {
     pub downgrade_to: Option<String>,
     pub client_auth: Option<ClientAuth>,
     pub auth: Option<Auth>,
+    pub users: Option<Vec<User>>,
     pub tls: Tls,
     pub connection_secret: ConnectionSecret,
     pub backup: Schedule,
@@ -164,6 +165,18 @@ pub struct Tuning {
 pub struct Auth {
     pub enabled: bool,
     pub root_password_secret: Option<SecretKey>,
+}
+
+/// An application's etcd user.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct User {
+    pub name: String,
+    pub read_prefixes: Vec<String>,
+    pub write_prefixes: Vec<String>,
+    /// Whether it logs in with a password even if clients need certificates. Its certificate then names no user.
+    pub password: bool,
+    pub accept_bypass: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -26,10 +26,11 @@ pub const OPTIONS_EFFECTIVE: &str = "OptionsEffective";
 pub const PREDECESSOR_RESTORED: &str = "PredecessorRestored";
 pub const RESTORE_APPLIED: &str = "RestoreApplied";
 pub const MEMBERS_SPREAD: &str = "MembersSpread";
+pub const USERS_APPLIED: &str = "UsersApplied";
 /// A condition of an `EtcdBackup`.
 pub const NAME_UNIQUE: &str = "NameUnique";
 /// The types of [`NoteCondition`]s.
-pub const NOTE_CONDITION_TYPES: [&str; 9] = [
+pub const NOTE_CONDITION_TYPES: [&str; 10] = [
     BOOTSTRAP_APPLIED,
     CA_APPLIED,
     DELETION_POLICY_APPLIED,
@@ -39,6 +40,7 @@ pub const NOTE_CONDITION_TYPES: [&str; 9] = [
     PREDECESSOR_RESTORED,
     RESTORE_APPLIED,
     MEMBERS_SPREAD,
+    USERS_APPLIED,
 ];
 
 /// How long a new leader of the control plane may take to observe an instance.

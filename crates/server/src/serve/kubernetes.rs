@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
+use cetcd_api::actions::GrantEtcdAccessRequest;
 use cetcd_controller::World;
 use cetcd_core::{
     Instance, InstanceId,
@@ -28,6 +29,8 @@ use super::SharedDependencies;
 
 /// The store key of the sealed CA for all agents in pods.
 const AGENT_CA_KEY: &str = "control/agents";
+/// The length of a declared user's password.
+const PASSWORD_CHARS: usize = 32;
 
 /// Adds the Kubernetes runtime to `world` if any network uses it. Also returns the runtime if custom resources are
 /// served.
@@ -124,6 +127,45 @@ impl resource::Api for InProcessApi {
 
     async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, resource::Error> {
         self.gateway.service().is_root_password(instance, password).await.map_err(Into::into)
+    }
+
+    async fn compare_with_grant(
+        &self,
+        instance: &Instance,
+        grant: &GrantEtcdAccessRequest,
+    ) -> Result<(bool, bool), resource::Error> {
+        self.gateway.service().compare_with_grant(instance, grant).await.map_err(Into::into)
+    }
+
+    async fn is_user_password(&self, instance: &Instance, name: &str, password: &str) -> Result<bool, resource::Error> {
+        self.gateway.service().is_user_password(instance, name, password).await.map_err(Into::into)
+    }
+
+    async fn set_declared(&self, id: &InstanceId, name: &str, is_declared: bool) -> Result<(), resource::Error> {
+        self.gateway.service().set_declared(id, name, is_declared).await.map_err(Into::into)
+    }
+
+    async fn needs_renewal(
+        &self,
+        id: &InstanceId,
+        name: &str,
+        serial: &str,
+        now: Timestamp,
+    ) -> Result<bool, resource::Error> {
+        self.gateway.service().needs_renewal(id, name, serial, now).await.map_err(Into::into)
+    }
+
+    async fn accepted_serials(
+        &self,
+        id: &InstanceId,
+        name: &str,
+        now: Timestamp,
+    ) -> Result<Vec<String>, resource::Error> {
+        self.gateway.service().accepted_serials(id, name, now).await.map_err(Into::into)
+    }
+
+    fn random_password(&self) -> String {
+        self.gateway.service().entropy.alphanumeric(PASSWORD_CHARS)
     }
 
     fn progress(&self, instance: &Instance, now: Timestamp) -> resource::Progress {

@@ -1,5 +1,7 @@
 //! The people and jobs that signed in to an account through an identity provider, and their sign-outs.
 //!
+//! Sub-users and roles have the same records of their credentials, in a [`scope`](local_scope) of their own.
+//!
 //! Sessions are not stored. Each one carries the ID of its holder's last sign-out, and ends when that ID changes.
 
 use cetcd_core::InstanceId;
@@ -106,6 +108,19 @@ impl Person {
         let matches = |text: &str| text == subject || self.names.iter().any(|name| name.eq_ignore_ascii_case(text));
         matches(text) || text.split_once('/').is_some_and(|(prefix, rest)| prefix == provider && matches(rest))
     }
+}
+
+/// Takes the place of the account for the records of its sub-users and roles, so that a sign-out never finds them.
+pub(crate) fn local_scope(account: &str) -> String {
+    format!("{account}.local")
+}
+
+pub(crate) fn user_login(user: &str) -> String {
+    format!("user/{user}")
+}
+
+pub(crate) fn role_login(role: u64) -> String {
+    format!("role/{role}")
 }
 
 fn prepend_if_new<T: Clone + PartialEq>(all: &mut Vec<T>, new: &T) {

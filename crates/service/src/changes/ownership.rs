@@ -38,7 +38,7 @@ pub(crate) fn describe_owner(instance: &Instance) -> Option<EtcdOwner> {
 }
 
 /// The `namespace/name` of the resource that makes this request.
-fn calling_resource(context: &Context) -> Option<&str> {
+pub(crate) fn calling_resource(context: &Context) -> Option<&str> {
     context.secret_id.strip_prefix(RESOURCE_ID_PREFIX)
 }
 
@@ -85,6 +85,17 @@ pub(crate) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) ->
         ));
     }
     owner.field_changed(current, wanted).map_or(Ok(()), |field| Err(managed_field_error(owner, field)))
+}
+
+/// Refuses a change of an etcd user or role that a custom resource declares, unless that resource is the caller.
+pub(crate) fn require_undeclared(context: &Context, instance: &Instance, user: &str) -> Result<(), Error> {
+    let is_declared = |owner: &&Owner| owner.lists_users && instance.spec.meta.declared_users.contains(user);
+    let Some(Owner { name, .. }) = other_owner(context, &instance.spec).filter(is_declared) else { return Ok(()) };
+    Err(refusal!(
+        OperationDenied,
+        "The Kubernetes resource EtcdInstance `{name}` manages the user and the role `{user}` in `spec.users`. Change that resource instead.",
+        "用户和角色 `{user}` 由 Kubernetes 资源 EtcdInstance `{name}` 的 `spec.users` 管理，请改为修改该资源。"
+    ))
 }
 
 /// Like [`require_owner`], for a backup policy. `wanted` is `None` if the policy is deleted.

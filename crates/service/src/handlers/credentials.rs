@@ -3,6 +3,7 @@
 pub(crate) mod certificates;
 pub(crate) mod describe;
 pub(crate) mod distrust;
+pub(crate) mod holders;
 pub(crate) mod revoke;
 pub(crate) mod rotate;
 pub(crate) mod user_ca;

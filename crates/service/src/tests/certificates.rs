@@ -41,7 +41,12 @@ pub async fn certify(bench: &Bench, id: &InstanceId) -> InstanceCertificates {
 }
 
 fn wanted(id: &InstanceId, name: Option<&str>, days: u64) -> IssueEtcdCertificateRequest {
-    IssueEtcdCertificateRequest { instance_id: id.to_string(), common_name: name.map(str::to_owned), days }
+    IssueEtcdCertificateRequest {
+        instance_id: id.to_string(),
+        common_name: name.map(str::to_owned),
+        days,
+        ..Default::default()
+    }
 }
 
 async fn issued(bench: &Bench, id: &InstanceId, name: Option<&str>) -> IssueEtcdCertificateResponse {

@@ -180,6 +180,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         ("CancelEtcdTask", _) if effect == Effect::RESIZES => vec![("ResizeEtcdInstance", json!({ "Size": 5 }))],
         ("DeleteEtcdInstance", "InstanceId") => vec![(attributes, json!({ "EnableDeleteCos": true }))],
         ("DescribeEtcdPrometheusAccess", _) => vec![(configure, monitored_by(PROMETHEUS))],
+        ("DeleteEtcdUser", _) => vec![("IssueEtcdCertificate", json!({ "CommonName": "app" }))],
         ("EnableEtcdArchive", _) => vec![(action, json!({ "RetentionDays": 7 }))],
         (_, "ChargeType") => vec![(configure, json!({ "ChargeType": "POSTPAID_BY_HOUR" }))],
         _ => Vec::new(),
@@ -203,11 +204,18 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         snapshot.final_for = Some(world.bench.instance(&world.id).await.generation);
         world.bench.write(Txn::new().then(records::put_snapshot(&snapshot))).await;
     }
+    if ["GrantEtcdAccess", "IssueEtcdCertificate", "DeleteEtcdUser"].contains(&action) {
+        *world.bench.clusters.auth.lock().unwrap() = Some(true);
+        super::certificates::certify(&world.bench, &world.id).await;
+    }
     for (action, parameters) in earlier {
         world.prepare(action, &parameters).await;
     }
     let request = match parameter {
-        "" | "TaskID" | "InstanceId" | "PrometheusId" | "AccountIds" => json!({}),
+        "Days" => json!({ "Days": 1 }),
+        "EnableAuth" => json!({ "EnableAuth": true }),
+        "RootPassword" if action != "CreateEtcdInstance" => json!({ "EnableAuth": true, "RootPassword": "mine" }),
+        "" | "Name" | "TaskID" | "InstanceId" | "PrometheusId" | "AccountIds" => json!({}),
         "Password" => json!({ "Password": "mine" }),
         "RootPassword" => json!({ "ClientAuth": "password", "RootPassword": "mine" }),
         "EnableDeleteCos" => json!({ "EnableDeleteCos": true }),
@@ -309,7 +317,7 @@ fn effects_name_existing_parameters_and_actions() {
 async fn effects_that_need_an_allow_match_the_access_matrix() {
     let mut found = BTreeSet::new();
     for (info, effect, parameter) in declared().into_iter().filter(|(_, effect, _)| !effect.needs.is_empty()) {
-        let mut row = vec![info.name, parameter, effect.needs[0]];
+        let mut row = vec![info.name, if parameter.is_empty() { "-" } else { parameter }, effect.needs[0]];
         for word in ["full", "read", "operate", "one"] {
             let (world, request) = scenario(info.name, effect, parameter).await;
             let document = match word {

@@ -76,7 +76,7 @@ async fn user(bench: &Bench, name: &str) -> Context {
 }
 
 async fn issue(bench: &Bench, caller: &Context, id: &InstanceId, days: u64) -> String {
-    let request = IssueEtcdCertificateRequest { instance_id: id.to_string(), common_name: None, days };
+    let request = IssueEtcdCertificateRequest { instance_id: id.to_string(), days, ..Default::default() };
     bench.ask_as::<IssueEtcdCertificate>(caller, request).await.unwrap().serial_number
 }
 

@@ -144,7 +144,12 @@ impl Installation {
     /// Issues a certificate for an etcd user.
     pub fn issue_certificate(&mut self, user: &str, days: u64) -> Outcome<ClientFiles> {
         let common_name = Some(user.to_owned());
-        let request = api::IssueEtcdCertificateRequest { instance_id: self.id.to_string(), common_name, days };
+        let request = api::IssueEtcdCertificateRequest {
+            instance_id: self.id.to_string(),
+            common_name,
+            days,
+            ..Default::default()
+        };
         let response = block_on(self.client.call::<api::IssueEtcdCertificate>(request))?;
         self.settle()?;
         ClientFiles::new(response.credential)

@@ -145,6 +145,36 @@ spec:
                       properties:
                         name: {type: string, maxLength: 253, pattern: "^[a-z0-9][a-z0-9.-]*$"}
                         key: {type: string, minLength: 1, maxLength: 253, default: password}
+                users:
+                  description: The applications. Each gets an etcd user, and the Secret NAME-user-USER. Removing an entry ends its access. An absent list changes nothing. Needs auth.
+                  type: array
+                  maxItems: 64
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [name]
+                  items:
+                    type: object
+                    required: [name]
+                    x-kubernetes-validations:
+                      - rule: "(has(self.readPrefixes) && size(self.readPrefixes) > 0) || (has(self.writePrefixes) && size(self.writePrefixes) > 0)"
+                        message: a user needs readPrefixes or writePrefixes
+                      - rule: "(has(self.password) && self.password) == (has(oldSelf.password) && oldSelf.password)"
+                        message: password cannot be changed. Add a user with another name
+                    properties:
+                      name: {description: The name of the etcd user and of its role., type: string, maxLength: 63, pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$"}
+                      readPrefixes:
+                        description: The user may read the keys with these prefixes. A prefix has no final star.
+                        type: array
+                        maxItems: 50
+                        items: {type: string, minLength: 1, maxLength: 1024, pattern: "[^*]$"}
+                      writePrefixes:
+                        description: The user may read, write and delete the keys with these prefixes.
+                        type: array
+                        maxItems: 50
+                        items: {type: string, minLength: 1, maxLength: 1024, pattern: "[^*]$"}
+                      password:
+                        description: The user gets a password and a certificate without a name, as clients of the JSON gateway need. Without client certificates, every user gets a password.
+                        type: boolean
+                      acceptBypass: {description: Grants access although the version of etcd lets users bypass their permissions., type: boolean}
                 connectionSecret:
                   description: Options for the Secret NAME-connection.
                   type: object

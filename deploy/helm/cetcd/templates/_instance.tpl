@@ -40,6 +40,10 @@
 {{- $hasInstance := dig "status" "instanceId" "" $existing }}
 {{- if $hasInstance }}{{ $_ := set $spec "version" $existing.spec.version }}{{ end }}
 {{- $spec = mergeOverwrite $spec (deepCopy ($values.spec | default dict)) }}
+{{- if kindIs "slice" $values.users }}{{ $_ := set $spec "users" $values.users }}{{ end }}
+{{- if and $spec.users (not (and $spec.auth (dig "auth" "enabled" true $spec))) }}
+{{- fail (printf "%s.users needs etcd's authentication, without which every client has full access. Give root a password with auth.rbac.rootPassword or auth.rbac.existingSecret in the chart etcd, or with %s.spec.auth." $value $value) }}
+{{- end }}
 {{- if ne (toString ($spec.deletionPolicy | default "Retain")) "Retain" }}
 {{- fail (printf "%s.spec.deletionPolicy must be Retain, because `helm uninstall` would otherwise delete the data, or hang without the service. To delete the instance, uninstall the release and run `cetcd delete`." $value) }}
 {{- end }}
@@ -142,6 +146,9 @@ With Helm 4, --wait waits for the etcd cluster {{ $name }}. With Helm 3, or with
 If it does not become ready, `kubectl -n {{ $namespace }} describe etcdinstance {{ $name }}` shows why.
 
 Clients connect to {{ if $hasTls }}https{{ else }}http{{ end }}://{{ $name }}.{{ $namespace }}.svc:2379 with {{ include "cetcd.clientNeeds" . }}.
+{{- range .spec.users }}
+The application {{ .name }} finds its credentials in the Secret {{ $name }}-user-{{ .name }}.
+{{- end }}
 {{- if eq (.spec.clientAuth | default "certificate") "certificate" }}
 The Secret {{ $name }}-connection has ca.crt, tls.crt and tls.key.
 {{- else if $hasTls }}

@@ -170,6 +170,10 @@ pub fn read(file: &Path) -> Result<String> {
 fn write(client: &Client, name: &str, file: &Path) -> Result<()> {
     let ui = client.ui();
     let document = read(file)?;
+    let checked = client.call(&cetcd_api::actions::CheckPolicyRequest { policy_document: document.clone() });
+    if checked.is_ok_and(|checked| checked.gives_root_certificate) {
+        inform!(ui, "This policy gives the certificate of etcd's root, which can read, write and delete every key.");
+    }
     if let Some(present) = find_id_by_name(client, name)? {
         denies::warn_of_policy_update(client, present, &document)?;
         client.call(&UpdatePolicyRequest {

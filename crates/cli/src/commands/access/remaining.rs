@@ -22,8 +22,9 @@ pub fn report(ui: &Ui, name: &str, listed: Option<&[RemainingAccess]>, count: Op
     print_entries(ui, name, listed, count);
     inform!(
         ui,
-        "If {name} downloaded an instance's root certificate, that still works too. End it with `cetcd credentials rotate \
-         ID --overlap 0`, which also cuts off every other client of that instance until it has a new certificate."
+        "cetcd 0.8.0 and earlier did not record who downloaded a root certificate. If {name} did so then, it still works. End \
+         it with `cetcd credentials rotate ID --overlap 0`, which also cuts off every other client of that instance until it \
+         has a new certificate."
     );
 }
 

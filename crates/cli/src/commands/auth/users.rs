@@ -9,7 +9,7 @@ use cetcd_api::{
         DeleteEtcdRoleRequest, DeleteEtcdUserRequest, DescribeEtcdRolesRequest, DescribeEtcdUsersRequest,
         SetEtcdRoleRequest, SetEtcdUserRequest,
     },
-    structures::{EtcdCertificate, EtcdPermission, EtcdRole},
+    structures::{EtcdPermission, EtcdRole},
     values::ClientAuth,
 };
 use cetcd_core::base::shell::quote;
@@ -24,7 +24,7 @@ use crate::{
     declaration::{Examples, InstanceName, Parameters},
     key_text::{Escaped, escape_key_as_word},
     open_connections,
-    output::{Ui, inform, one_line},
+    output::{inform, one_line},
 };
 
 /// Users of a cluster.
@@ -56,8 +56,11 @@ pub enum Users {
         /// Read the user's password from standard input
         #[arg(long, conflicts_with = "password")]
         password_stdin: bool,
+        /// Create the user although its name has valid certificates, which then get its access
+        #[arg(long)]
+        keep_certificates: bool,
     },
-    /// Delete an etcd user, and list its certificates, which are not revoked
+    /// Revoke the certificates of an etcd user, and delete it
     Delete {
         /// Name or ID of the instance
         #[arg(add = InstanceName)]
@@ -166,12 +169,13 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
             let users = client.list(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })?;
             ui.print_all(&users, ["name", "roles"], |user| [user.name.clone(), user.roles.join(", ")])
         }
-        Users::Set { id, name, roles, no_roles, password, password_stdin } => {
+        Users::Set { id, name, roles, no_roles, password, password_stdin, keep_certificates } => {
             let request = SetEtcdUserRequest {
                 instance_id: id.into(),
                 name: name.clone(),
                 password: None,
                 roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
+                keep_certificates: keep_certificates.then_some(true),
                 ..Default::default()
             };
             if *password || *password_stdin {
@@ -198,7 +202,16 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
         Users::Delete { id, name } => {
             let answer = client.call(&DeleteEtcdUserRequest { instance_id: id.into(), name: name.clone() })?;
             open_connections::report(ui, id, answer.open_connections);
-            report_certificates(ui, id, name, answer.certificates.as_deref());
+            if let Some(count) = answer.revoked_count.filter(|count| *count > 0) {
+                inform!(ui, "Deleted {}, and revoked its certificates: {count}.", one_line(name));
+            }
+            if answer.certificates.as_ref().is_some_and(|accepted| !accepted.is_empty()) {
+                inform!(
+                    ui,
+                    "warning: some members still accept them. Check with `cetcd credentials list {}`.",
+                    quote(id)
+                );
+            }
             Ok(())
         }
     }
@@ -251,25 +264,6 @@ fn explain_login(client: &Client, id: &str, name: &str) {
             ui,
             "A new user needs a password to log in. Set one with `cetcd auth user set {id} {name} --password`."
         );
-    }
-}
-
-/// Warns of the certificates of a deleted user. `None` means that the server did not list them.
-fn report_certificates(ui: &Ui, id: &str, name: &str, certificates: Option<&[EtcdCertificate]>) {
-    if certificates.is_some_and(<[_]>::is_empty) {
-        return;
-    }
-    inform!(
-        ui,
-        "warning: certificates for {name} are not revoked. They have full access while authentication is off, and \
-         identify any later user with this name."
-    );
-    let Some(certificates) = certificates else {
-        return inform!(ui, "List them with `cetcd credentials list {}`.", quote(id));
-    };
-    inform!(ui, "To revoke them:");
-    for certificate in certificates {
-        inform!(ui, "  cetcd credentials revoke {} {}", quote(id), certificate.serial_number);
     }
 }
 

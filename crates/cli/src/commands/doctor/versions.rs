@@ -70,7 +70,9 @@ fn assess_version(settings: &Settings, version: &EtcdVersion, seen: &str) -> Res
 
 /// A further sentence on how to get the recommended patch. Empty if `version` is at least that patch.
 fn patch_advice(settings: &Settings, version: &EtcdVersion) -> String {
-    let patch = lines::at_least_recommended(version);
+    // No patch of 3.4 fixes every permission bypass.
+    let known = advisories::parse(advisories::BUILT_IN_TOML).unwrap_or_default();
+    let patch = lines::at_least_recommended(advisory::bypass_fix(&known, version).unwrap_or(version));
     if patch == *version {
         return String::new();
     }

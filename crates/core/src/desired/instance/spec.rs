@@ -98,6 +98,9 @@ pub struct Meta {
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// The etcd users that a custom resource has created, with their roles of the same names. A copy inherits them.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeSet::is_empty")]
+    pub declared_users: std::collections::BTreeSet<String>,
     /// The last change that took access away from an etcd user.
     #[serde(default, skip_serializing_if = "Narrowing::is_empty")]
     pub narrowing: Narrowing,

@@ -39,6 +39,8 @@ pub struct Outline {
     #[serde(default, skip_serializing_if = "EtcdOptions::is_empty")]
     pub options: EtcdOptions,
     pub resources: Option<Resources>,
+    #[serde(default, skip_serializing_if = "std::collections::BTreeSet::is_empty")]
+    pub declared_users: std::collections::BTreeSet<String>,
     /// `None` if an earlier release wrote the outline, so that these settings are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extras: Option<Extras>,
@@ -114,6 +116,7 @@ impl Outline {
             tuning: spec.cluster.tuning,
             options: spec.cluster.options.clone(),
             resources: spec.cluster.resources,
+            declared_users: spec.meta.declared_users.clone(),
             extras: Some(Extras::from_spec(spec)),
         }
     }
@@ -121,7 +124,12 @@ impl Outline {
     /// A desired state with this outline, and defaults for everything else.
     pub fn into_spec(self, version: EtcdVersion) -> Spec {
         Spec {
-            meta: Meta { name: self.name, kept_history: self.kept_history, ..Meta::default() },
+            meta: Meta {
+                name: self.name,
+                kept_history: self.kept_history,
+                declared_users: self.declared_users,
+                ..Meta::default()
+            },
             cluster: ClusterSpec {
                 vpc_id: self.vpc_id,
                 service_subnet_id: self.service_subnet_id,

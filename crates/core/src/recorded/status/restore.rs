@@ -124,6 +124,9 @@ pub struct ReplacedData {
     pub had_auth: bool,
     /// Whether the store has its users and roles, for the restored cluster.
     pub has_saved_users: bool,
+    /// If it had been rolled back: the last revision that it may share with its earlier history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_revision: Option<i64>,
     /// Whether it was examined after its members had stopped.
     pub is_examined: bool,
     /// Its writes that no backup has, although it has a safety backup.

@@ -61,11 +61,13 @@ fn describe_pending_restarts(inputs: &Inputs<'_>) -> Reason {
 }
 
 pub fn check_version(evidence: &Evidence<'_>) -> Finding {
-    let Inputs { instance, status, policies, .. } = evidence.inputs;
+    let Inputs { instance, status, observed, policies, .. } = evidence.inputs;
     let cluster = &instance.spec.cluster;
     let oldest = status.members.iter().map(|record| &record.run.version).min().unwrap_or(&cluster.version);
 
-    let (reason, grade) = advisory::known_problems(&policies.advisories, oldest, cluster.auth.enabled == Some(true));
+    // A migration, an import and etcdctl turn authentication on without a request to cetcd.
+    let has_auth = cluster.auth.enabled == Some(true) || observed.auth.unwrap_or(status.auth_was_on);
+    let (reason, grade) = advisory::known_problems(&policies.advisories, oldest, has_auth);
     Finding::from_problems_or_clear(reason).with_severity(grade)
 }
 

@@ -11,7 +11,7 @@ use cetcd_api::{
 };
 use cetcd_core::{Instance, InstanceId, security::grantor::Grantor};
 
-use crate::accounts::people::{Credential, Person};
+use crate::accounts::people::{self, Credential, Person};
 use crate::handlers::{credentials::user_ca::USER_CA_PREFIX, lookup::format_api_time};
 use crate::{Context, Credentials as _, Service};
 
@@ -56,8 +56,8 @@ impl Service {
     }
 
     /// Finds the access to the caller's account, in all regions, whose grantor matches or is unknown. Returns `None` if the
-    /// store cannot be read: the deletion has already succeeded, and must not be reported as failed.
-    pub(super) async fn remaining_access(
+    /// store cannot be read.
+    async fn granted_access(
         &self,
         context: &Context,
         is_grantor: impl Fn(&Grantor) -> bool + Send + Sync,
@@ -109,11 +109,27 @@ impl Service {
         Some(remaining)
     }
 
-    /// The access that `person` granted, and the credentials that they received. `None` if the store cannot be read.
-    pub(super) async fn remaining_access_of_person(
+    /// Like [`Self::remaining_access`], for the deleted sub-user or role `name`, whose record has this `login`.
+    pub(super) async fn remaining_access_of_deleted(
+        &self,
+        context: &Context,
+        login: &str,
+        name: &str,
+        is_grantor: impl Fn(&Grantor) -> bool + Send + Sync,
+    ) -> Option<RemainingAccessList> {
+        let all = people::list(self.account_store(), &people::local_scope(&context.account)).await.ok()?;
+        let mut person = all.into_iter().find(|one| one.login == login).unwrap_or_default();
+        person.names = vec![name.to_owned()];
+        self.remaining_access(context, &person, is_grantor).await
+    }
+
+    /// The credentials that `person` received, and the access whose grantor matches. Returns `None` if the store cannot
+    /// be read: the deletion or the sign-out has already succeeded, and must not be reported as failed.
+    pub(super) async fn remaining_access(
         &self,
         context: &Context,
         person: &Person,
+        is_grantor: impl Fn(&Grantor) -> bool + Send + Sync,
     ) -> Option<RemainingAccessList> {
         let mut remaining = RemainingAccessList::default();
         let holder = person.names.first().unwrap_or(&person.login);
@@ -125,12 +141,7 @@ impl Service {
             add_access_without_certificate(context, &mut remaining, &instance, person, holder);
         }
 
-        // An earlier release recorded only the role, so any of its sessions from a provider may have been this person.
-        let is_grantor = |grantor: &Grantor| match &grantor.login {
-            Some(login) => *login == person.login,
-            None => grantor.user.is_none(),
-        };
-        let granted = self.remaining_access(context, is_grantor).await?;
+        let granted = self.granted_access(context, is_grantor).await?;
         remaining.count += granted.count;
         remaining.listed.extend(granted.listed);
         remaining.listed.truncate(MAX_LISTED_ENTRIES);
@@ -201,7 +212,7 @@ impl Service {
     ) -> Result<Vec<EtcdCertificate>, Error> {
         context.require_action(DescribeEtcdCertificates::INFO, &context.instance_resource(id.as_str()))?;
         let all = self.listed_certificates(id, context.now).await?.into_iter();
-        Ok(all.filter(|one| one.is_accepted() && one.shown.common_name == name).map(|one| one.shown).collect())
+        Ok(all.filter(|one| one.is_accepted() && one.user.as_deref() == Some(name)).map(|one| one.shown).collect())
     }
 }
 

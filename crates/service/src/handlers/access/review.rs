@@ -2,15 +2,25 @@
 
 use cetcd_api::{
     Error,
-    actions::{ListPolicyProblems, ListPolicyProblemsRequest, ListPolicyProblemsResponse},
+    actions::{
+        CheckPolicy, CheckPolicyRequest, CheckPolicyResponse, ListPolicyProblems, ListPolicyProblemsRequest,
+        ListPolicyProblemsResponse,
+    },
     structures::PolicyProblem,
 };
 use cetcd_core::Instance;
-use cetcd_identity::Inventory;
+use cetcd_identity::{Inventory, Policy};
 
 use super::to_api_error;
 use crate::accounts::review::{self, Documents, Kind, Problem};
 use crate::{Context, Handler, Service};
+
+impl Handler<CheckPolicy> for Service {
+    async fn handle(&self, _context: &Context, request: CheckPolicyRequest) -> Result<CheckPolicyResponse, Error> {
+        let policy = Policy::parse(&request.policy_document).map_err(|error| to_api_error(error.into()))?;
+        Ok(CheckPolicyResponse { gives_root_certificate: policy.gives_root_certificate() })
+    }
+}
 
 impl Handler<ListPolicyProblems> for Service {
     async fn handle(

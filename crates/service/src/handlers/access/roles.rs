@@ -53,11 +53,15 @@ impl Handler<CreateRole> for Service {
 
 impl Handler<DeleteRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteRoleRequest) -> Result<DeleteRoleResponse, Error> {
+        let name = request.role_name.clone();
         let role = parse_role_ref("RoleId", request.role_id, request.role_name)?;
         self.require_role_permission(context, &role).await?;
         let id =
             self.refresh_accounts_after(roles::delete(self.account_store(), &context.account, &role).await).await?;
-        let remaining = self.remaining_access(context, |grantor| grantor.role == Some(id)).await;
+        let login = crate::accounts::people::role_login(id);
+        let name = name.map_or_else(|| login.clone(), |name| format!("role/{name}"));
+        let remaining =
+            self.remaining_access_of_deleted(context, &login, &name, |grantor| grantor.role == Some(id)).await;
         let (remaining_access, remaining_access_count) = remaining.map(|found| (found.listed, found.count)).unzip();
         Ok(DeleteRoleResponse { remaining_access, remaining_access_count })
     }

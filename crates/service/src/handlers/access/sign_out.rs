@@ -7,6 +7,7 @@ use cetcd_api::{
     actions::{SignOutWebIdentity, SignOutWebIdentityRequest, SignOutWebIdentityResponse},
     refusal, text,
 };
+use cetcd_core::security::grantor::Grantor;
 
 use super::to_api_error;
 use crate::accounts::people::{self, Credential, Password, Person};
@@ -32,7 +33,12 @@ impl Handler<SignOutWebIdentity> for Service {
         )
         .await?;
 
-        let remaining = self.remaining_access_of_person(context, &person).await;
+        // An earlier release recorded only the role, so any of its sessions from a provider may have been this person.
+        let is_grantor = |grantor: &Grantor| match &grantor.login {
+            Some(login) => *login == person.login,
+            None => grantor.user.is_none(),
+        };
+        let remaining = self.remaining_access(context, &person, is_grantor).await;
         Ok(SignOutWebIdentityResponse {
             known: all.contains(&person),
             login_name: person.names.first().cloned(),
@@ -44,31 +50,44 @@ impl Handler<SignOutWebIdentity> for Service {
 }
 
 impl Service {
-    /// Records that the caller received `credential`, if the caller is from an identity provider.
+    /// The scope and the login of each record that lists the caller's credentials: the person from an identity provider,
+    /// the role and the sub-user. The account's root user has none.
+    fn caller_records(&self, context: &Context) -> Vec<(String, String)> {
+        let Grantor { user, role, login, .. } = self.grantor(context);
+        let user = user.filter(|user| *user != *context.account).map(|user| people::user_login(&user));
+        let local = user.into_iter().chain(role.map(people::role_login));
+
+        let local = local.map(|login| (people::local_scope(&context.account), login));
+        login.map(|login| (context.account.to_string(), login)).into_iter().chain(local).collect()
+    }
+
+    /// Records that the caller received `credential`.
     pub(crate) async fn note_credential(&self, context: &Context, credential: Credential) {
-        if let Some(login) = caller_login(context) {
-            self.update_person(&context.account, login, |person| person.note_credential(&credential)).await;
+        for (scope, login) in self.caller_records(context) {
+            self.update_person(&scope, &login, |person| person.note_credential(&credential)).await;
         }
     }
 
     /// Records that the caller has chosen a password.
     pub(crate) async fn note_password(&self, context: &Context, password: &Password) {
-        if let Some(login) = caller_login(context) {
-            self.update_person(&context.account, login, |person| person.note_password(password)).await;
+        for (scope, login) in self.caller_records(context) {
+            self.update_person(&scope, &login, |person| person.note_password(password)).await;
         }
     }
 
-    /// Removes a replaced or deleted password from other people's records, because they no longer know it. If that
+    /// Removes a replaced or deleted password from the records of others, because they no longer know it. If that
     /// fails, a later sign-out still lists the password.
     pub(crate) async fn forget_password(&self, context: &Context, password: &Password) {
-        let all = self.with_timeout(PERSON_RECORD_TIMEOUT, people::list(self.account_store(), &context.account)).await;
-        let all = all.and_then(Result::ok).unwrap_or_default();
+        let own = self.caller_records(context);
+        for scope in [context.account.to_string(), people::local_scope(&context.account)] {
+            let all = self.with_timeout(PERSON_RECORD_TIMEOUT, people::list(self.account_store(), &scope)).await;
+            let all = all.and_then(Result::ok).unwrap_or_default();
 
-        let knew_it =
-            |person: &&Person| person.passwords.contains(password) && Some(&person.login) != caller_login(context);
-        for person in all.iter().filter(knew_it) {
-            let forget = |person: &mut Person| person.passwords.retain(|known| known != password);
-            self.update_person(&context.account, &person.login, forget).await;
+            let is_caller = |person: &Person| own.iter().any(|one| (&one.0, &one.1) == (&scope, &person.login));
+            for person in all.iter().filter(|person| person.passwords.contains(password) && !is_caller(person)) {
+                let forget = |person: &mut Person| person.passwords.retain(|known| known != password);
+                self.update_person(&scope, &person.login, forget).await;
+            }
         }
     }
 
@@ -88,10 +107,6 @@ impl Service {
         };
         tracing::warn!(?login, error, "cannot record a person's name or credential; only the audit log will show it");
     }
-}
-
-fn caller_login(context: &Context) -> Option<&String> {
-    context.access.session()?.role.as_ref()?.login.as_ref()
 }
 
 /// Finds the person with this name. The full form `oidc/PROVIDER/SUBJECT` works without a record, because a session may

@@ -10,13 +10,14 @@ use cetcd_api::{
     refusal,
     structures::SubAccountInfo,
 };
+use cetcd_core::security::grantor::Grantor;
 use cetcd_identity::Resource;
 use secrecy::ExposeSecret;
 
 use super::{format_cam_time, parse_uin, to_api_error};
 use crate::accounts::{
     keys,
-    people::Credential,
+    people::{self, Credential},
     users::{self, UserInfo},
 };
 use crate::{Context, Handler, Service};
@@ -81,7 +82,9 @@ impl Handler<DeleteUser> for Service {
         }
         self.refresh_accounts_after(users::delete_user(self.account_store(), &context.account, &user.user).await)
             .await?;
-        let remaining = self.remaining_access(context, |grantor| grantor.user.as_ref() == Some(&user.user)).await;
+        let is_grantor = |grantor: &Grantor| grantor.user.as_ref() == Some(&user.user);
+        let login = people::user_login(&user.user);
+        let remaining = self.remaining_access_of_deleted(context, &login, &user.name, is_grantor).await;
         let (remaining_access, remaining_access_count) = remaining.map(|found| (found.listed, found.count)).unzip();
         Ok(DeleteUserResponse { remaining_access, remaining_access_count })
     }

@@ -2,6 +2,7 @@
 
 mod latest;
 mod requested;
+mod users;
 
 use cetcd_api::{
     Code, Effect, Error, Text,
@@ -103,6 +104,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                 {
                     Box::pin(self.require_keepable_users(context, &source)).await?;
                 }
+                let outcome = Box::pin(self.describe_users_in_dry_run(outcome, &resolved)).await;
                 let unnoticed = self.unnoticed_restore_warning(context, &source);
                 outcome.map_err(|error| watched::add_dry_run_warning(in_dry_run(error), unnoticed.as_ref()))?;
                 warnings.extend(unnoticed.map(|text| context.language.select(text)));
@@ -298,6 +300,11 @@ impl Service {
             Some(restore.clone()),
         )?;
         spec.requests.expects_auth = self.had_auth(context, &source).await;
+        // The snapshot may have a declared user that was removed since. The copy's resource must remove it too.
+        let snapshot = self.view.snapshots_of(&source).into_iter().find(|one| one.name == restore.snapshot);
+        let outline =
+            snapshot.as_ref().filter(|one| one.account == *context.account).and_then(|one| one.outline.as_ref());
+        spec.meta.declared_users.extend(outline.iter().flat_map(|outline| outline.declared_users.clone()));
         // Use the original's Prometheus if possible. A restore must not fail because that Prometheus is down.
         let like = spec
             .cluster
@@ -320,7 +327,7 @@ impl Service {
         let original = self.original_settings(context, &source);
         if let Some(request) = fresh_snapshot.clone().filter(|_| !dry_run::is_active()) {
             // The snapshot must be recorded first, and a copy that is refused must not leave one behind.
-            latest::require_accepted(self.create_copy(&there, &wanted, &original)).await?;
+            dry_run::require_accepted(self.create_copy(&there, &wanted, &original)).await?;
             self.run_internal_action::<CreateEtcdSnapshot>(context, request).await?;
             self.label_for_copy(&source, &restore.snapshot).await?;
         }

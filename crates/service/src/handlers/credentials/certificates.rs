@@ -15,12 +15,12 @@ use cetcd_core::{
     Instance, InstanceId,
     effects::member::KeyPair,
     report::suggestion::Suggestion,
-    security::{expiry, grantor::Grantor},
+    security::{expiry, grantor::Grantor, users::ROOT},
 };
 use cetcd_pki::Authority;
 use cetcd_store::{
     Txn,
-    issued::{self, IssuedCertificate},
+    issued::{self, Holding, IssuedCertificate},
     records::{self, InstanceCertificates, Record},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -30,7 +30,11 @@ use super::{
     user_ca::{self, USER_CA_PREFIX},
 };
 use crate::{
-    Context, Handler, Service, changes::commit::store_error, handlers::lookup::format_api_time, steps::SuggestionExt,
+    Context, Handler, Service,
+    changes::commit::store_error,
+    dry_run,
+    handlers::{data::enforcement::Choices, lookup::format_api_time},
+    steps::SuggestionExt,
 };
 
 /// The most unexpired certificates of an instance.
@@ -38,17 +42,71 @@ const MAX_CERTIFICATES: usize = 500;
 
 const STATE_VALID: &str = "valid";
 
+/// A client certificate to issue.
+#[derive(Default)]
+pub(crate) struct NewCertificate {
+    common_name: Option<String>,
+    holding: Holding,
+    days: u64,
+    /// The serial number of the certificate that it replaces.
+    replaces: Option<String>,
+}
+
+impl NewCertificate {
+    pub fn for_user(name: &str, days: u64) -> Self {
+        Self { common_name: Some(name.to_owned()), days, ..Self::default() }
+    }
+}
+
 impl Handler<IssueEtcdCertificate> for Service {
     async fn handle(
         &self,
         context: &Context,
         request: IssueEtcdCertificateRequest,
     ) -> Result<IssueEtcdCertificateResponse, Error> {
-        let common_name = request.common_name.filter(|name| !name.is_empty());
-        let life = SignedDuration::from_hours(24 * i64::try_from(request.days).unwrap_or(i64::MAX / 24));
-        self.retry_on_conflict(&request.instance_id, || async {
-            let _alone = self.queues.lock_instance(&request.instance_id).await;
-            let instance = self.load_instance_for_change(context, &request.instance_id).await?.value;
+        let id = &request.instance_id;
+        let choices = Choices {
+            enables_auth: request.enable_auth == Some(true),
+            leaves_auth_off: request.enable_auth_later == Some(true),
+            accepts_bypass: request.accept_bypass == Some(true),
+            root_password: request.root_password,
+        };
+        choices.check(context, id)?;
+        let instance = self.visible_instance(context, id)?;
+
+        let user = request.common_name.filter(|name| !name.is_empty());
+        let omits_name = request.omit_name == Some(true);
+        let mut new = NewCertificate {
+            common_name: user.clone().filter(|_| !omits_name),
+            holding: Holding { unnamed_user: user.clone().filter(|_| omits_name), ..Holding::default() },
+            days: request.days,
+            replaces: request.replaces.as_deref().map(revoke::normalized_serial),
+        };
+
+        // A certificate must not slip between the revocations and the deletion of its user.
+        let _alone = self.lock_users(&instance.id).await;
+        dry_run::require_accepted(self.issue_certificate(context, id, &new)).await?;
+        if let Some(name) = user.as_deref().filter(|name| *name != ROOT) {
+            new.holding.precedes_user = self.check_holder(context, &instance, name, &choices).await?;
+        }
+        let enabling = self.prepare_enabling_auth(context, &instance, &choices).await?;
+        self.enable_auth(context, enabling).await?;
+        self.issue_certificate(context, id, &new).await
+    }
+}
+
+impl Service {
+    pub(crate) async fn issue_certificate(
+        &self,
+        context: &Context,
+        id: &str,
+        new: &NewCertificate,
+    ) -> Result<IssueEtcdCertificateResponse, Error> {
+        let common_name = &new.common_name;
+        let life = SignedDuration::from_hours(24 * i64::try_from(new.days).unwrap_or(i64::MAX / 24));
+        self.retry_on_conflict(id, || async {
+            let _alone = self.queues.lock_instance(id).await;
+            let instance = self.load_instance_for_change(context, id).await?.value;
             let id = &instance.id;
             let Record { value: all, revision } = self.certificates_ready_to_issue(&instance).await?;
             let unusable = |error| unusable_ca_error(id, &error);
@@ -63,6 +121,7 @@ impl Handler<IssueEtcdCertificate> for Service {
                 authority: user_ca::ca_identity(&all, &all.authority).map_err(unusable)?,
                 revocation: None,
                 issued_by: Some(self.grantor(context)),
+                holding: new.holding.clone(),
             };
             let trusted = trusted_ca_identities(id, &all)?;
             // A user's CA can be supplied again. Its certificates then work again, and must still be listed or revoked.
@@ -71,14 +130,24 @@ impl Handler<IssueEtcdCertificate> for Service {
                 known.until <= context.now || is_gone
             };
             let known = self.issued_client_certificates(id).await?;
-            let reported = serials_for_expiry_warning(&known, &trusted, context.now);
+            let mut reported = serials_for_expiry_warning(&known, &trusted, context.now);
+            reported.extend(last_serials_of_other_users(&known, issued.holder()));
             let (mut ended, good): (Vec<_>, Vec<_>) = known.into_iter().partition(has_ended);
             ended.retain(|one| !reported.contains(&one.serial));
             if good.iter().filter(|known| trusted.contains(&known.authority)).count() >= MAX_CERTIFICATES {
                 return Err(too_many_certificates_error(id));
             }
+            let is_replaced = |one: &&IssuedCertificate| {
+                Some(&one.serial) == new.replaces.as_ref() && one.holder() == issued.holder()
+            };
+            let replaced = good.iter().find(is_replaced).map(|one| IssuedCertificate {
+                holding: Holding { is_replaced: true, ..one.holding.clone() },
+                ..one.clone()
+            });
             // Commit only if the issuing CA has not changed meanwhile.
-            let txn = Txn::new()
+            let txn = replaced
+                .iter()
+                .fold(Txn::new(), |txn, one| txn.then(issued::put(&self.sealer, id, one)))
                 .then(issued::put(&self.sealer, id, &issued))
                 // The content is unchanged. Rewriting it bumps the revision, which makes the controller reload the
                 // issued certificates.
@@ -99,6 +168,17 @@ impl Handler<IssueEtcdCertificate> for Service {
         })
         .await
     }
+}
+
+/// The serial number of the last certificate of each user except `except`, for the most recent users. That record shows
+/// that the user's next certificate is a renewal.
+fn last_serials_of_other_users(known: &[IssuedCertificate], except: Option<&str>) -> Vec<String> {
+    let mut newest_first: Vec<&IssuedCertificate> = known.iter().collect();
+    newest_first.sort_by_key(|one| std::cmp::Reverse(one.issued_at));
+
+    let mut seen = BTreeSet::from([None, except, Some(ROOT)]);
+    let last = newest_first.into_iter().filter(|one| seen.insert(one.holder()));
+    last.take(MAX_CERTIFICATES).map(|one| one.serial.clone()).collect()
 }
 
 /// The serial numbers whose records the expiry warning still needs, even if they have expired. These are all
@@ -146,6 +226,8 @@ impl Handler<DescribeEtcdCertificates> for Service {
 pub(crate) struct ListedCertificate {
     pub shown: EtcdCertificate,
     pub issued_by: Option<Grantor>,
+    /// The etcd user that it names, or for whom it was issued.
+    pub user: Option<String>,
 }
 
 impl ListedCertificate {
@@ -179,6 +261,7 @@ impl Service {
             None => STATE_VALID,
         };
         let listed = all.into_iter().map(|known| ListedCertificate {
+            user: known.common_name.clone().or_else(|| known.holding.unnamed_user.clone()),
             shown: EtcdCertificate {
                 state: state(&known).to_owned(),
                 serial_number: known.serial,

@@ -12,7 +12,7 @@ use cetcd_core::InstanceId;
 use cetcd_pki::inspect;
 use cetcd_store::{
     MAX_CONFLICT_ATTEMPTS, Store, Txn,
-    issued::IssuedCertificate,
+    issued::{Holding, IssuedCertificate},
     records::{self, InstanceCertificates, Record},
 };
 use jiff::Timestamp;
@@ -91,6 +91,7 @@ impl Service {
             authority,
             revocation: None,
             issued_by: None,
+            holding: Holding::default(),
         };
         let error =
             match self.with_timeout(DOWNLOAD_RECORD_TIMEOUT, self.write_download(id, all.clone(), download, now)).await

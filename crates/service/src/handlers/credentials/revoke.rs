@@ -42,9 +42,7 @@ impl Handler<RevokeEtcdCertificate> for Service {
         request: RevokeEtcdCertificateRequest,
     ) -> Result<RevokeEtcdCertificateResponse, Error> {
         let (id, number) = self.revoke_certificate(context, &request).await?;
-        let mut moved = self.view.subscribe_to_revision();
-        let in_force = async { while !self.is_revocation_enforced(&id, number) && moved.changed().await.is_ok() {} };
-        let is_in_force = self.with_timeout(ENFORCEMENT_TIMEOUT, in_force).await.is_some();
+        let is_in_force = self.await_revocation(&id, number).await;
         let closes_connections = self.view.status(&id).is_some_and(|status| status.revocations >= number);
         let end_by = context.now.saturating_add(CONNECTION_GRACE).unwrap_or(context.now);
 
@@ -64,7 +62,19 @@ pub(crate) fn revocation_state(is_in_force: bool) -> &'static str {
     if is_in_force { "revoked" } else { "revoking" }
 }
 
+/// Also accepts the form that openssl and browsers print.
+pub(super) fn normalized_serial(text: &str) -> String {
+    text.replace(':', "").to_ascii_lowercase()
+}
+
 impl Service {
+    /// Waits a few seconds for the members to enforce the revocation `number`, and returns whether they do.
+    pub(super) async fn await_revocation(&self, id: &InstanceId, number: u64) -> bool {
+        let mut moved = self.view.subscribe_to_revision();
+        let in_force = async { while !self.is_revocation_enforced(id, number) && moved.changed().await.is_ok() {} };
+        self.with_timeout(ENFORCEMENT_TIMEOUT, in_force).await.is_some()
+    }
+
     /// Whether members enforce the instance's revocations up to `number`.
     pub(crate) fn is_revocation_enforced(&self, id: &InstanceId, number: u64) -> bool {
         self.view.status(id).is_some_and(|status| status.enforced_revocations() >= number)
@@ -77,8 +87,7 @@ impl Service {
         context: &Context,
         request: &RevokeEtcdCertificateRequest,
     ) -> Result<(InstanceId, u64), Error> {
-        // Also accept the form that openssl and browsers print.
-        let serial = request.serial_number.replace(':', "").to_ascii_lowercase();
+        let serial = normalized_serial(&request.serial_number);
         self.retry_on_conflict(&request.instance_id, || async {
             let _alone = self.queues.lock_instance(&request.instance_id).await;
             let Record { value: instance, revision } =
@@ -97,27 +106,42 @@ impl Service {
                 return Ok(Some((instance.id, number)));
             }
             self.require_state_allows(context, &instance, &[])?;
-            self.require_revocation_support(&instance)?;
-            let all = self.instance_certificates(id).await?.ok_or_else(|| still_creating_error(id))?;
-            let number = all.value.revocations.number + 1;
-            let revoked = known.iter().filter(|one| one.revocation.is_some() && one.until > context.now);
-            let serials: Vec<String> = revoked.chain([certificate]).map(|one| one.serial.clone()).collect();
-            let authority = &all.value.authority;
-            let list = Authority::from_pem(&authority.cert, &authority.key)
-                .and_then(|authority| authority.sign_revocation_list(&serials, number, context.now))
-                .map_err(|error| unusable_ca_error(id, &error))?;
-            let next = InstanceCertificates { revocations: Revocations { number, list }, ..all.value };
-            let certificate = IssuedCertificate { revocation: Some(number), ..certificate.clone() };
-            let key = records::certificates_key(id);
-            let txn = Txn::new()
-                .if_instance_at(id, revision)
-                .replace_secret(&self.sealer, &key, &records::encode(&next), all.revision)
-                .then(issued::put(&self.sealer, id, &certificate))
-                // The instance is unchanged. Rewriting its record makes the controller reconcile it.
-                .then(records::put_instance(&instance));
+            let record = Record { value: instance.clone(), revision };
+            let (txn, number) = self.revocation(context, &record, &known, std::slice::from_ref(certificate)).await?;
             Ok(self.commit(txn).await?.then_some((instance.id, number)))
         })
         .await
+    }
+
+    /// The transaction that stores `chosen` as revoked, and the number of that revocation. `known` are all records.
+    pub(super) async fn revocation(
+        &self,
+        context: &Context,
+        Record { value: instance, revision }: &Record<Instance>,
+        known: &[IssuedCertificate],
+        chosen: &[IssuedCertificate],
+    ) -> Result<(Txn, u64), Error> {
+        let id = &instance.id;
+        self.require_revocation_support(instance)?;
+        let all = self.instance_certificates(id).await?.ok_or_else(|| still_creating_error(id))?;
+        let number = all.value.revocations.number + 1;
+        let revoked = known.iter().filter(|one| one.revocation.is_some() && one.until > context.now);
+        let serials: Vec<String> = revoked.chain(chosen).map(|one| one.serial.clone()).collect();
+        let authority = &all.value.authority;
+        let list = Authority::from_pem(&authority.cert, &authority.key)
+            .and_then(|authority| authority.sign_revocation_list(&serials, number, context.now))
+            .map_err(|error| unusable_ca_error(id, &error))?;
+
+        let next = InstanceCertificates { revocations: Revocations { number, list }, ..all.value };
+        let txn = Txn::new()
+            .if_instance_at(id, *revision)
+            .replace_secret(&self.sealer, &records::certificates_key(id), &records::encode(&next), all.revision)
+            // The instance is unchanged. Rewriting its record makes the controller reconcile it.
+            .then(records::put_instance(instance));
+        let put = |txn: Txn, one: &IssuedCertificate| {
+            txn.then(issued::put(&self.sealer, id, &IssuedCertificate { revocation: Some(number), ..one.clone() }))
+        };
+        Ok((chosen.iter().fold(txn, put), number))
     }
 
     /// Refuses a revocation that members would ignore, because they are too old to read the revocation list.

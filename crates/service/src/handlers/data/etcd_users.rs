@@ -16,22 +16,19 @@ use cetcd_api::{
     values::OpenConnections,
 };
 use cetcd_cluster::{
-    Target,
     browse::KeyRange,
-    users::{Access, Change, DesiredUser, PageRequest, Permission, Role},
+    users::{Access, Change, DesiredUser, Permission, Role},
 };
-use cetcd_core::{Instance, InstanceId, report::suggestion::Suggestion};
+use cetcd_core::{Instance, report::suggestion::Suggestion, security::users::ROOT};
 use cetcd_rules::cluster::divergence::may_lose_password_changes;
 
 use super::{
-    clusters::{requested_page, unconfirmed_write_error, unresponsive_error},
-    narrowing::open_connections,
+    clusters::{requested_page, unresponsive_error},
     user_conditions::{Condition, parse_expected_permissions},
 };
-use crate::{Context, Handler, Service, accounts::people::Password, dry_run, steps::SuggestionExt};
-
-/// The user and the role with all permissions. cetcd itself uses them.
-const ROOT: &str = "root";
+use crate::{
+    Context, Handler, Service, accounts::people::Password, changes::ownership::require_undeclared, steps::SuggestionExt,
+};
 
 impl Handler<DescribeEtcdUsers> for Service {
     async fn handle(
@@ -92,24 +89,14 @@ impl Handler<SetEtcdUser> for Service {
             self.require_user_state(&instance, &request.name, condition).await?;
         }
 
-        let user = DesiredUser {
-            name: request.name,
-            password: request.password.map(Into::into),
-            unknown_password: self.entropy.alphanumeric(32).into(),
-            roles: request.roles,
-        };
-        self.require_safe_password(&instance, &user).await?;
+        require_undeclared(context, &instance, &request.name)?;
+        if request.keep_certificates != Some(true) {
+            self.require_no_inherited_certificates(context, &instance, &request.name).await?;
+        }
 
-        // A change that times out may still have been made, so the password is recorded first.
-        let password =
-            user.password.as_ref().map(|_| Password { instance: instance.id.clone(), user: user.name.clone() });
-        if let Some(password) = &password {
-            self.note_password(context, password).await;
-        }
-        let open_connections = self.change_users(context, &instance, Change::SetUser(user)).await?;
-        if let Some(password) = &password {
-            self.forget_password(context, password).await;
-        }
+        let user = self.desired_user(request.name, request.password, request.roles);
+        self.require_safe_password(&instance, &user).await?;
+        let open_connections = self.set_user(context, &instance, user).await?;
         Ok(SetEtcdUserResponse { open_connections })
     }
 }
@@ -118,6 +105,7 @@ impl Handler<SetEtcdRole> for Service {
     async fn handle(&self, context: &Context, request: SetEtcdRoleRequest) -> Result<SetEtcdRoleResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
+        require_undeclared(context, &instance, &request.name)?;
         let mut permissions: Vec<Permission> = Vec::new();
         for (number, permission) in request.permissions.iter().enumerate() {
             let place = format!("Permissions.{number}");
@@ -151,12 +139,15 @@ impl Handler<DeleteEtcdUser> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdUserRequest) -> Result<DeleteEtcdUserResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
+        require_undeclared(context, &instance, &request.name)?;
         let _alone = self.lock_users(&instance.id).await;
+        let revoked_count = Some(self.end_certificates_of_user(context, &instance, &request.name).await?);
         let open_connections = self.change_users(context, &instance, Change::DeleteUser(request.name.clone())).await?;
+        self.forget_declaration(context, &instance, &request.name).await?;
         self.forget_password(context, &Password { instance: instance.id.clone(), user: request.name.clone() }).await;
         // The user is gone, so a failure to list its certificates must not fail the request.
         let certificates = self.accepted_user_certificates(context, &instance.id, &request.name).await.ok();
-        Ok(DeleteEtcdUserResponse { certificates, open_connections })
+        Ok(DeleteEtcdUserResponse { certificates, revoked_count, open_connections })
     }
 }
 
@@ -164,6 +155,7 @@ impl Handler<DeleteEtcdRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdRoleRequest) -> Result<DeleteEtcdRoleResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
+        require_undeclared(context, &instance, &request.name)?;
         let _alone = self.lock_users(&instance.id).await;
         let open_connections = self.change_users(context, &instance, Change::DeleteRole(request.name)).await?;
         Ok(DeleteEtcdRoleResponse { open_connections })
@@ -171,23 +163,44 @@ impl Handler<DeleteEtcdRole> for Service {
 }
 
 impl Service {
+    pub(super) fn desired_user(
+        &self,
+        name: String,
+        password: Option<String>,
+        roles: Option<Vec<String>>,
+    ) -> DesiredUser {
+        let unknown_password = self.entropy.alphanumeric(32).into();
+        DesiredUser { name, password: password.map(Into::into), unknown_password, roles }
+    }
+
+    /// Creates or changes the user, and records who knows its password.
+    pub(super) async fn set_user(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        user: DesiredUser,
+    ) -> Result<Option<OpenConnections>, Error> {
+        // A change that times out may still have been made, so the password is recorded first.
+        let password =
+            user.password.as_ref().map(|_| Password { instance: instance.id.clone(), user: user.name.clone() });
+        if let Some(password) = &password {
+            self.note_password(context, password).await;
+        }
+        let open_connections = self.change_users(context, instance, Change::SetUser(user)).await?;
+        if let Some(password) = &password {
+            self.forget_password(context, password).await;
+        }
+        Ok(open_connections)
+    }
+
     /// Refuses a change that some members would store as an empty password. A new user always gets a password.
-    async fn require_safe_password(&self, instance: &Instance, user: &DesiredUser) -> Result<(), Error> {
+    pub(super) async fn require_safe_password(&self, instance: &Instance, user: &DesiredUser) -> Result<(), Error> {
         let id = &instance.id;
         if !self.view.status(id).is_some_and(|status| may_lose_password_changes(instance, &status)) {
             return Ok(());
         }
-        if user.password.is_none() {
-            let all = PageRequest { offset: 0, limit: usize::MAX };
-            let known = self.clusters.reader.users(&self.member_targets(instance).await?, all).await;
-            if known
-                .map_err(|reason| unresponsive_error(id, &reason))?
-                .items
-                .iter()
-                .any(|known| known.name == user.name)
-            {
-                return Ok(());
-            }
+        if user.password.is_none() && self.roles_of_user(instance, &user.name).await?.is_some() {
+            return Ok(());
         }
         Err(refusal!(
             OperationDenied,
@@ -195,49 +208,11 @@ impl Service {
             "实例 `{id}` 正处于 etcd 3.4 与 3.5 之间，运行 3.4 的成员会保存空密码。请在升级完成后再添加用户或修改密码。"
         ))
     }
-
-    /// Applies the change. If it narrows access, returns how the open connections end.
-    async fn change_users(
-        &self,
-        context: &Context,
-        instance: &Instance,
-        change: Change,
-    ) -> Result<Option<OpenConnections>, Error> {
-        let id = &instance.id;
-        let through = self.member_targets(instance).await?;
-        let roles = if let Change::SetUser(user) = &change { user.roles.clone() } else { None };
-        let check = Change::Check(roles.unwrap_or_default());
-        if dry_run::is_active() {
-            return self.send_change(id, &through, &check).await.map(|()| None);
-        }
-
-        let narrows = self.writer.narrows_access(&through, &change).await;
-        if !narrows.map_err(|reason| unresponsive_error(id, &reason))? {
-            return self.send_change(id, &through, &change).await.map(|()| None);
-        }
-        // A request that is refused must not disconnect anybody.
-        self.send_change(id, &through, &check).await?;
-        self.with_narrowing(context, id, self.send_change(id, &through, &change)).await?;
-        Ok(Some(open_connections(instance)))
-    }
-
-    async fn send_change(&self, id: &InstanceId, through: &[Target], change: &Change) -> Result<(), Error> {
-        match self.writer.change_users(through, change).await {
-            Ok(()) => Ok(()),
-            Err(cetcd_cluster::Error::NoSuchRole { name }) => Err(refusal!(
-                ResourceNotFound,
-                "The etcd role `{name}` does not exist. Create it with SetEtcdRole.",
-                "etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"
-            )
-            .with_suggested_action(Suggestion::SetRole, "SetEtcdRole")),
-            Err(error) => Err(unconfirmed_write_error(id, &error)),
-        }
-    }
 }
 
 /// Refuses a change of `root`. Without it, nobody could manage the other users, and cetcd could not operate the
 /// cluster.
-fn refuse_root(name: &str) -> Result<(), Error> {
+pub(super) fn refuse_root(name: &str) -> Result<(), Error> {
     if name != ROOT {
         return Ok(());
     }

@@ -1,8 +1,8 @@
 //! Decides who may read and change keys, from the setting `console.keys`, the owner's choice for an attached cluster,
-//! and the policies that name `DescribeEtcdKeys`.
+//! and the policies that name an action on keys.
 
 use cetcd_api::{
-    Action, Code, Effect, Error, Text,
+    Action, ActionInfo, Code, Effect, Error, Text,
     actions::{
         DescribeEtcdCredentials, DescribeEtcdInstances, DescribeEtcdKeys, DescribeEtcdUndo, ModifyEtcdKeyAccess,
         ModifyEtcdKeyAccessRequest, ModifyEtcdKeyAccessResponse, UndoEtcdKeys,
@@ -68,7 +68,9 @@ impl Service {
             };
             if may_download && instance.as_deref().is_some_and(is_open) {
                 KeyAccess::Write
-            } else if instance.as_deref().is_some_and(|instance| self.is_named_reader(context, instance)) {
+            } else if instance.as_deref().is_some_and(|instance| {
+                self.is_opened_by_name(context, instance, DescribeEtcdKeys::INFO, KeyAccess::Read)
+            }) {
                 KeyAccess::Read
             } else {
                 KeyAccess::Off
@@ -76,21 +78,43 @@ impl Service {
         })
     }
 
-    /// Whether a policy opens the instance's keys for reading. It must name the action, because the author of a wildcard
+    /// Whether a policy opens `action` on the instance's keys. It must name the action, because the author of a wildcard
     /// such as `Describe*` may not mean the data. A session policy can only pass on the access of its user or role.
-    fn is_named_reader(&self, context: &Context, instance: &Instance) -> bool {
-        let action = DescribeEtcdKeys::INFO;
-        let resource = context.instance_resource(instance.id.as_str());
+    fn is_opened_by_name(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        action: &'static ActionInfo,
+        needed: KeyAccess,
+    ) -> bool {
+        let id = instance.id.as_str();
+        let resource = context.instance_resource(id);
         let is_hosted = instance.spec.hosting.is_hosted() && instance.spec.attachment().is_none();
-        let can_read = |delegator: Context| self.key_access_to(&delegator, instance.id.as_str()) >= KeyAccess::Read;
+        let has_access = |delegator: Context| self.has_key_access(&delegator, id, Some(action), needed);
         let is_delegated =
-            || context.may_call(action, &resource) && context.delegator_of(action, &resource).is_some_and(can_read);
+            || context.may_call(action, &resource) && context.delegator_of(action, &resource).is_some_and(has_access);
         is_hosted && (context.may_call_by_name(action, &resource) || is_delegated())
+    }
+
+    /// Whether the caller has this access for `action`. Naming an action that writes opens only that action.
+    pub(crate) fn has_key_access(
+        &self,
+        context: &Context,
+        id: &str,
+        action: Option<&'static ActionInfo>,
+        needed: KeyAccess,
+    ) -> bool {
+        let is_named_writer = || {
+            let found = self.find_instance(context, id).zip(action);
+            found.is_some_and(|(instance, action)| self.is_opened_by_name(context, &instance, action, needed))
+        };
+        self.key_access_to(context, id) >= needed
+            || (needed == KeyAccess::Write && self.key_access.is_none() && is_named_writer())
     }
 
     /// Requires this access to the keys of the instance `id`. A refusal names the step that allows it.
     pub(crate) fn require_key_access(&self, context: &Context, id: &str, needed: KeyAccess) -> Result<(), Error> {
-        if self.key_access_to(context, id) >= needed {
+        if self.has_key_access(context, id, context.action, needed) {
             return Ok(());
         }
         let text = self.key_refusal(context, id, needed);
@@ -154,11 +178,19 @@ impl Service {
         } else {
             Text::new("existing instances that need no password", "现存且无需密码的实例")
         };
+        let is_nameable =
+            needed == KeyAccess::Write && self.find_instance(context, id).is_some() && context.user != context.account;
+        let by_name = context.action.filter(|_| is_nameable).map_or_default(|ActionInfo { name, .. }| {
+            text!(
+                " To allow only this action, name `cetcd:{name}` in a policy, without a wildcard.",
+                "如需仅允许此操作，请在策略中明确写出 `cetcd:{name}`，通配符不能代替。"
+            )
+        });
         // Do not suggest `read`: it would take edits and undo away from callers who have them now.
         text!(
-            [doing, limit],
-            "{doing} keys is limited to {limit}. To let policies alone decide for all instances, set {WRITE_SETTING_TEXT} in the server settings.",
-            "键的{doing}仅限{limit}。如需对所有实例仅按策略授权，请在服务配置中设置 {WRITE_SETTING_TEXT}。"
+            [doing, limit, by_name],
+            "{doing} keys is limited to {limit}.{by_name} To let policies alone decide for all instances, set {WRITE_SETTING_TEXT} in the server settings.",
+            "键的{doing}仅限{limit}。{by_name}如需对所有实例仅按策略授权，请在服务配置中设置 {WRITE_SETTING_TEXT}。"
         )
     }
 }

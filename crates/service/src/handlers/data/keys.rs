@@ -3,10 +3,10 @@
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
-    Error,
+    Action, Error,
     actions::{
-        DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, DescribeEtcdLeases,
-        DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
+        DeleteEtcdKey, DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, DescribeEtcdLeases,
+        DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse, SetEtcdKey,
     },
     refusal,
     structures::{EtcdKey, EtcdLease},
@@ -39,7 +39,8 @@ impl Handler<DescribeEtcdKeys> for Service {
     ) -> Result<DescribeEtcdKeysResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
-        let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
+        let may_write = |action| self.has_key_access(context, &request.instance_id, Some(action), KeyAccess::Write);
+        let writable = may_write(SetEtcdKey::INFO) || may_write(DeleteEtcdKey::INFO);
         let basis = request.based_on.clone();
         let branch = self.branch_for_basis(&instance);
         self.require_recorded_basis(&instance, basis.as_ref())?;

@@ -4,7 +4,7 @@
 //! requests, but a change with `etcdctl` can still come between them.
 
 use cetcd_api::{Error, Text, refusal, structures::EtcdPermission};
-use cetcd_cluster::users::{PageRequest, Permission};
+use cetcd_cluster::users::Permission;
 use cetcd_core::{Instance, InstanceId};
 use tokio::sync::OwnedMutexGuard;
 
@@ -13,8 +13,6 @@ use super::{
     etcd_users::{parse_permission, to_api_permission},
 };
 use crate::Service;
-
-const ALL: PageRequest = PageRequest { offset: 0, limit: usize::MAX };
 
 /// The state that a request expects of a user's roles or a role's permissions.
 pub(super) enum Condition<T> {
@@ -76,8 +74,24 @@ fn normalized(permission: &Permission) -> Permission {
 impl Service {
     /// Waits for the earlier changes of the instance's users and roles. They have a queue of their own, because such a
     /// change takes the instance's lock to record a narrowing.
-    pub(super) async fn lock_users(&self, id: &InstanceId) -> OwnedMutexGuard<()> {
+    pub(crate) async fn lock_users(&self, id: &InstanceId) -> OwnedMutexGuard<()> {
         self.queues.lock_instance(&format!("{id}/users")).await
+    }
+
+    /// `None` if the user does not exist.
+    pub(crate) async fn roles_of_user(&self, instance: &Instance, name: &str) -> Result<Option<Vec<String>>, Error> {
+        let roles = self.clusters.reader.user_roles(&self.member_targets(instance).await?, name).await;
+        roles.map_err(|reason| unresponsive_error(&instance.id, &reason))
+    }
+
+    /// `None` if the role does not exist.
+    pub(super) async fn permissions_of_role(
+        &self,
+        instance: &Instance,
+        name: &str,
+    ) -> Result<Option<Vec<Permission>>, Error> {
+        let permissions = self.clusters.reader.role_permissions(&self.member_targets(instance).await?, name).await;
+        permissions.map_err(|reason| unresponsive_error(&instance.id, &reason))
     }
 
     pub(super) async fn require_user_state(
@@ -86,12 +100,7 @@ impl Service {
         name: &str,
         condition: &Condition<String>,
     ) -> Result<(), Error> {
-        let through = self.member_targets(instance).await?;
-        let users = self.clusters.reader.users(&through, ALL).await;
-        let users = users.map_err(|reason| unresponsive_error(&instance.id, &reason))?;
-
-        let present = users.items.iter().find(|user| user.name == name);
-        condition.check(present.map(|user| user.roles.as_slice()), Text::new("user", "用户"), name)
+        condition.check(self.roles_of_user(instance, name).await?.as_deref(), Text::new("user", "用户"), name)
     }
 
     pub(super) async fn require_role_state(
@@ -100,12 +109,8 @@ impl Service {
         name: &str,
         condition: &Condition<Permission>,
     ) -> Result<(), Error> {
-        let through = self.member_targets(instance).await?;
-        let roles = self.clusters.reader.roles(&through, ALL).await;
-        let roles = roles.map_err(|reason| unresponsive_error(&instance.id, &reason))?;
-
-        let role = roles.items.iter().find(|role| role.name == name);
-        let present: Option<Vec<Permission>> = role.map(|role| role.permissions.iter().map(normalized).collect());
+        let present = self.permissions_of_role(instance, name).await?;
+        let present: Option<Vec<Permission>> = present.map(|all| all.iter().map(normalized).collect());
         condition.check(present.as_deref(), Text::new("role", "角色"), name)
     }
 }

@@ -70,7 +70,7 @@ impl ClientAuthSettings {
     }
 }
 
-pub(super) fn check_password(password: &str, parameter: &str) -> Result<(), Error> {
+pub(crate) fn check_password(password: &str, parameter: &str) -> Result<(), Error> {
     if password.len() <= MAX_PASSWORD_BYTES {
         return Ok(());
     }

@@ -29,8 +29,9 @@ impl Service {
     pub(super) fn version_report(&self, context: &Context, instance: &Instance, all: &[Condition]) -> VersionReport {
         let failing = all.iter().filter(|one| one.kind == ConditionKind::VersionSupported && !one.holds);
         let issues: Vec<Issue<'_>> = failing.flat_map(|one| one.reason.facts()).filter_map(Issue::from_fact).collect();
-        let Some(gravest) = issues.iter().max_by_key(|issue| (issue.kind, issue.is_fixed_in_same_minor(), issue.fixed))
-        else {
+        // A patch that leaves another bypass open is no fix.
+        let is_easy = |issue: &Issue<'_>| issue.kind != Kind::AuthBypass && issue.is_fixed_in_same_minor();
+        let Some(gravest) = issues.iter().max_by_key(|issue| (issue.kind, is_easy(issue), issue.fixed)) else {
             return VersionReport::default();
         };
         let status = self.view.status(&instance.id);
@@ -86,8 +87,8 @@ impl Service {
                 "如需获得修复，请将 {patch} 加入 Chart 的 `etcd.versions`。"
             ),
             None => text!(
-                "To make the fix available, run `cetcd versions add {patch}` on the server.",
-                "如需获得修复，请在服务器上执行 `cetcd versions add {patch}`。"
+                "To make the fix available, run `cetcd versions add {patch}` on the server, and then `cetcd upgrade {id} {patch}`.",
+                "如需获得修复，请在服务器上执行 `cetcd versions add {patch}`，然后执行 `cetcd upgrade {id} {patch}`。"
             ),
         }
     }

@@ -12,8 +12,11 @@ macro_rules! with_restored_facts { ($($other:tt)+) => { facts! {
         "the replaced data could not be checked for writes after the safety backup (revision {revision}), so it was quarantined. The condition QuarantineSettled shows where it is and when it expires"
         / "无法检查被替换的数据中是否有恢复前备份（修订版本 {revision}）之后的写入，因此已将其隔离。状况 QuarantineSettled 会给出其位置和到期时间",
     UsersFromBackup { names: String }
-        "etcd's users, roles and passwords are those in the backup, without any later changes. The users are: {names}"
-        / "etcd 的用户、角色和密码与备份中的一致，不含备份之后的修改。现有用户：{names}",
+        "etcd's users, roles and passwords are those in the backup, without later grants and passwords. The users are: {names}"
+        / "etcd 的用户、角色和密码来自备份，不含备份之后的授权和密码修改。现有用户：{names}",
+    AccessEndedAgain { names: String }
+        "the backup had access that cetcd took away later, so these users and roles were deleted or limited again: {names}"
+        / "备份中含有此后已被 cetcd 收回的访问权限，因此已再次删除或限制以下用户和角色：{names}",
     PasswordsNotKept { names: String, id: String }
         "etcd could not take over the passwords of these users, so they cannot log in with a password until you set one: {names}. Run `cetcd auth user set {id} USER --password`, or `cetcd auth password {id}` for root. Certificates still work"
         / "etcd 无法沿用以下用户的密码，重新设置之前，这些用户不能用密码登录：{names}。请执行 `cetcd auth user set {id} USER --password`；root 请用 `cetcd auth password {id}`。证书不受影响",

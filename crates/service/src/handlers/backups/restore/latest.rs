@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cetcd_api::{
-    Code, Effect, Error, Text,
+    Effect, Error, Text,
     actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest},
     refusal, text,
 };
@@ -243,7 +243,7 @@ impl Service {
                 "备份存储无法写入：{reason}。"
             ));
         }
-        require_accepted(self.run_internal_action::<CreateEtcdSnapshot>(context, request.clone())).await
+        dry_run::require_accepted(self.run_internal_action::<CreateEtcdSnapshot>(context, request.clone())).await
     }
 
     fn resolve_fresh_snapshot(
@@ -312,12 +312,6 @@ fn prevents_snapshot(status: &Status, task: &Task) -> bool {
 fn is_returning(status: &Status, now: Timestamp) -> bool {
     let keeps_data = !status.has_lost_history() && !status.restore.is_replacing_data();
     keeps_data && status.fails_due_to_planned_stop(ConditionKind::Quorum, now)
-}
-
-/// Runs `change` as a dry run, and fails if it would be refused.
-pub(super) async fn require_accepted<T>(change: impl Future<Output = Result<T, Error>>) -> Result<(), Error> {
-    let outcome = dry_run::run_handler(Box::pin(change)).await;
-    if outcome.code() == Code::DryRunOperation { Ok(()) } else { Err(outcome) }
 }
 
 /// Tells the caller of a dry run that the copy needs a new snapshot.
