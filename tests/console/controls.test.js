@@ -65,7 +65,7 @@ if (SOURCE) {
     cetcd('backup', NAME);
     api('SetEtcdRole', { InstanceId: id, Name: 'reader', Permissions: [] });
     api('SetEtcdUser', { InstanceId: id, Name: 'app', Password: 'a-password', Roles: [] });
-    api('IssueEtcdCertificate', { InstanceId: id, CommonName: 'app', Days: 30 });
+    api('IssueEtcdCertificate', { InstanceId: id, CommonName: 'app', Days: 30, EnableAuthLater: true, AcceptBypass: true });
     api('CreateEtcdSilence', { InstanceId: id, Seconds: 3600, Note: 'maintenance' });
 
     const selected = `/instances/${id}/keys?key=${encodeURIComponent(btoa('/app/key'))}`;

@@ -171,12 +171,6 @@ const DIALOGS = {
     issued: { at: 'HOSTED/connect', open: [inOrder(press('certificates.issue'), submit)], kind: 'secret', title: 'certificates.issued' },
   },
   'connect/GrantAccess.tsx': {
-    unreadable: {
-      at: 'HOSTED/connect',
-      open: ['grant.title'],
-      kind: 'passive',
-      replies: { DescribeEtcdRoles: { Error: { Code: 'ResourceUnavailable', Message: 'No member replies.' } } },
-    },
     grant: {
       at: 'HOSTED/connect',
       open: [inOrder(press('grant.title'), (page) => dialog(page).getByText(text('grant.later')).waitFor())],

@@ -22,10 +22,14 @@ chapter('an application gets its prefixes, and authentication is turned on', asy
   await dialog()
     .getByText(`${old.slice(0, 8)} (legacy)`)
     .waitFor();
-  assert(await button('Grant access').isDisabled(), 'authentication is off');
+  await button('Grant access').click();
+  await dialog().getByText('could read, write and delete every key').waitFor();
+  assert.equal(api('DescribeEtcdUsers', { InstanceId: story.id }).TotalCount, 0);
   await dialog().getByText('Turn on authentication').click();
   if (api('DescribeEtcdUsers', { InstanceId: story.id }).PermissionBypass) {
-    assert(await button('Grant access').isDisabled(), 'the version has a bypass');
+    await button('Grant access').click();
+    await dialog().getByText('could read, write and delete every key').waitFor({ state: 'detached' });
+    await dialog().getByText('To accept the risk instead').waitFor();
     await dialog().getByText('Accept the risk of this version').click();
   }
   await inspect(page, 'grant-form');
@@ -45,6 +49,33 @@ chapter('an application gets its prefixes, and authentication is turned on', asy
   assert.match(asApp('get /config/mode'), /fast/);
   asApp('put /app/a 1');
   assert.throws(() => asApp('del /config/mode'), /permission denied/);
+});
+
+chapter("a new policy does not give root's certificate, and one that does says so", async ({ page }) => {
+  await go('/users');
+  await page.getByRole('tab', { name: 'Policies' }).click();
+  await button('Create policy').click();
+  const document = dialog().getByRole('textbox').nth(1);
+  await dialog().getByText("does not give the certificate of etcd's root").waitFor();
+  const shown = JSON.parse(cetcd('access', 'policy', 'show', 'QcloudCetcdReadOnlyAccess', '-o', 'json'));
+  assert.deepEqual(JSON.parse(await document.inputValue()), shown);
+
+  await document.fill('{"version":"2.0","statement":[{"effect":"allow","action":"cetcd:Describe*","resource":"*"}]}');
+  await dialog().getByText("This policy gives the certificate of etcd's root").waitFor();
+  await dialog().getByRole('textbox').first().fill('wide');
+  await dialog().getByRole('button', { name: 'Create policy' }).click();
+  await dialog().waitFor({ state: 'detached' });
+});
+
+chapter('a deleted user is listed with the root certificate that it downloaded', async ({ page, id }) => {
+  const { SecretId, SecretKey } = JSON.parse(cetcd('api', 'call', 'AddUser', '--json', '{"Name":"leaver","UseApi":1}'));
+  cetcd('access', 'policy', 'attach', 'wide', 'leaver');
+  shell(`TENCENTCLOUD_SECRET_ID=${SecretId} TENCENTCLOUD_SECRET_KEY=${SecretKey} cetcd credentials ${id} >/dev/null`);
+  await go('/users');
+  await page.getByRole('row', { name: /leaver/ }).getByRole('button', { name: /Delete/ }).click();
+  await dialog().getByRole('textbox').fill('leaver');
+  await dialog().getByRole('button', { name: 'Delete' }).click();
+  await page.getByRole('row', { name: /Downloaded root certificate.*leaver/ }).waitFor();
 });
 
 chapter('a moment of the archive becomes a snapshot', async ({ page, id }) => {

@@ -41,20 +41,21 @@ def test_certificate_warns_until_a_grant_turns_on_authentication(server, version
     assert FULL_ACCESS in output_of(server, "auth", "role", "set", "orders", "viewer", "--prefix", "read=/")
     assert FULL_ACCESS in output_of(server, "auth", "user", "set", "orders", "viewer", "--role", "viewer")
     issue = ["credentials", "issue", "orders", "--user"]
-    assert FULL_ACCESS in on_screen(server, *issue, "viewer", "--write", "viewer").text
+    assert "--enable-auth-later" in cetcd(server, *issue, "viewer", "--write", "viewer", code=3)
+    assert FULL_ACCESS in on_screen(server, *issue, "viewer", "--write", "viewer", "--enable-auth-later", "--accept-bypass").text
     legacy = cetcd(server, *issue, "legacy", "-o", "json")["SerialNumber"]
 
     grant = ["auth", "grant", "orders", "app", *PREFIXES, "--out", "app"]
-    declined = on_screen(server, *grant, answers=["n"], code=1).text
+    declined = on_screen(server, *grant, answers=["n"], code=3).text
     assert f"{legacy} (legacy)" in declined and "(viewer)" not in declined
     for script in ([], ["--yes"], ["--dry-run"]):
-        assert "--enable-auth-later" in cetcd(server, *grant, *script, code=1)
+        assert "--enable-auth-later" in cetcd(server, *grant, *script, code=3)
     assert "app" not in names(server, "role", "orders") and not (server.home / "app").exists()
 
     assert FULL_ACCESS in on_screen(server, *grant, "--enable-auth-later").text
     assert allows(server, version, "app", "put", "/other", "1")
 
-    assert FULL_ACCESS not in on_screen(server, *grant, answers=["y"]).text
+    assert FULL_ACCESS not in on_screen(server, *grant, "--write-prefix", "/more/", answers=["y"]).text
     requests = ["get /config/mode", "put /app/a 1", "get /app/a", "del /config/mode", "get /other"]
     assert [allows(server, version, "app", *one.split()) for one in requests] == [True, True, True, False, False]
     assert FULL_ACCESS not in output_of(server, *issue, "viewer", "--write", "viewer")
@@ -82,7 +83,7 @@ def test_script_turns_on_authentication_only_with_the_flag(server, version):
 
     cetcd(server, "auth", "role", "set", "scripted", "shared")
     cetcd(server, "auth", "user", "set", "scripted", "ann", "--role", "shared")
-    assert "also belongs to ann" in grant("shared", code=1)
+    assert "also belongs to ann" in grant("shared", code=3)
     assert not grant("ann", "--enable-auth-later", "-o", "json")["AuthEnabled"]
 
     cetcd(server, "ctl", "scripted", "--", "user", "add", "root:by-hand")
@@ -136,14 +137,16 @@ def test_grant_on_a_version_with_a_bypass_needs_consent(two_version_server):
     server = two_version_server
     create(server, "v3.5.16", "old")
     grant = ["auth", "grant", "old", "app", *LIMITS, "--out", "app"]
-    refusal = cetcd(server, *grant, "--enable-auth", "--yes", code=1)
-    assert "fixed in v3.5.33" in refusal and "cetcd upgrade old v3.5.33" in refusal and "--accept-bypass" in refusal
+    refusal = cetcd(server, *grant, "--enable-auth", "--yes", code=3)
+    steps = "`cetcd versions add v3.5.37` on the server, and then `cetcd upgrade old v3.5.37`"
+    assert "fixed in v3.5.37" in refusal and steps in refusal and "--accept-bypass" in refusal
     assert not names(server, "role", "old")
 
     cetcd(server, "auth", "enable", "old", CETCD_ROOT_PASSWORD="secret")
-    on_screen(server, *grant, answers=["n"], code=1)
+    on_screen(server, *grant, answers=["n"], code=3)
     on_screen(server, *grant, answers=["y"])
-    cetcd(server, *grant, "--accept-bypass")
+    cetcd(server, *grant)
+    assert "--accept-bypass" in cetcd(server, *grant, "--read-prefix", "/more/", code=3)
 
     create(server, "v3.6.18", "fixed")
     cetcd(server, "auth", "grant", "fixed", "app", *LIMITS, "--out", "fixed", "--enable-auth")

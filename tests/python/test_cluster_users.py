@@ -19,7 +19,7 @@ def cluster(server, version, tmp_path_factory):
 def issued(server, instance, folder, *user):
     """A certificate of its own for a program, under the names that `etcdctl` is given."""
     place = folder / "-".join(("issued", *user[1:]))
-    cetcd(server, "credentials", "issue", instance, *user, "--write", str(place))
+    cetcd(server, "credentials", "issue", instance, *user, "--write", str(place), "--accept-bypass")
     for name, written in (("ca.pem", "ca.crt"), ("client.pem", "client.crt")):
         (place / name).write_text((place / written).read_text())
     return place

@@ -74,7 +74,8 @@ def test_host_without_etcd_downloads_the_default(tmp_path):
 
 @pytest.mark.parametrize("is_online", [True, pytest.param(False, marks=pytest.mark.variant)])
 def test_etcd_with_a_bypass_is_the_default_only_if_no_fix_can_be_downloaded(tmp_path, is_online):
-    fix = next(line.default for line in LINES if line.default.startswith("v3.5."))
+    line = next(line for line in LINES if line.default.startswith("v3.5."))
+    fix = line.default if line.default == line.recommended else HOST_LINE.default
     with Receiver() as site, new_installation(tmp_path, site) as server:
         server.settings |= {"CETCD_ETCD_SEARCH_PATH": "true", "PATH": f"{VERSIONS / installed('v3.5.16')}:{os.environ['PATH']}"}
         if not is_online:

@@ -50,6 +50,13 @@ FAULTS = {
     "wrong_clock_after_a_deletion": "hosted 1: clock:right write delete-instance:wrong-clock",
     "recovery_on_a_small_disk": "hosted 3: write image write disk:small lose-quorum:outdated all-clear",
     "permission_of_the_role_root": "hosted 1: grant grant-root back-up delete-keys grant-root:revoked roll-back",
+    "quarantines_of_neighbours": "hosted 1: storage:away delete-neighbours all-clear",
+    "neighbours_on_a_small_disk": "hosted 1: disk:small delete-neighbours all-clear",
+    "snapshot_of_a_copy": "hosted 1: write copy",
+    "name_of_a_deleted_user": "hosted 1: grant dismiss grant:again",
+    "certificate_before_authentication": "hosted 1: issue-early",
+    "user_deleted_after_a_rollback": "hosted 1: grant image write back-up outdate-members:dismiss",
+    "user_deleted_after_the_last_backup": "hosted 1: grant back-up dismiss lose-members",
     "watch_after_an_accepted_loss": "attached 1: write image write back-up accept-loss",
     "watch_after_a_restore_without_a_bump": "hosted 1 v3.4.23: write back-up delete-keys roll-back",
 }

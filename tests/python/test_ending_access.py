@@ -150,14 +150,14 @@ def test_a_certificate_from_a_role_session_is_listed_for_user_and_role(server, c
         assert (answer.get("RemainingAccess"), answer.get("RemainingAccessCount")) == ([expected], 1), kind
 
 
-def test_deleting_an_etcd_user_lists_its_certificates(server, cluster):
+def test_etcd_user_with_certificates_is_not_deleted_while_authentication_is_off(server, cluster):
     instance = cluster[0]
     admin = new_user(server, "etcd-admin")[0]
-    cetcd(server, "auth", "user", "set", instance, "billing")
     serial, other = issue(admin, instance, "billing"), issue(admin, instance, "search")
-    told = output_of(server, "auth", "user", "delete", instance, "billing")
+    cetcd(server, "auth", "user", "set", instance, "billing")
+    told = cetcd(server, "auth", "user", "delete", instance, "billing", code=3)
     assert serial in told and other not in told, told
-    assert run_suggestions(server, told) == 1
+    cetcd(server, "credentials", "revoke", instance, serial)
     assert serial not in output_of(server, "auth", "user", "delete", instance, "billing")
 
 

@@ -51,7 +51,7 @@ def test_a_program_is_the_user_that_its_certificate_names_and_no_other(server, v
     instance, endpoint, root = guarded
     for command in ("role add app", "role grant-permission app readwrite /app/ --prefix=true", "user add app:unused", "user grant-role app app"):
         etcdctl(version, endpoint, root, *command.split())
-    serial, app = issued(server, instance, tmp_path / "app", CommonName="app")
+    serial, app = issued(server, instance, tmp_path / "app", CommonName="app", AcceptBypass=True)
     etcdctl(version, endpoint, app, "put", "/app/greeting", "hello")
     refused = etcdctl(version, endpoint, app, "put", "/other", "hello", check=False)
     assert "permission denied" in refused.stderr, refused

@@ -94,6 +94,14 @@ def test_a_parent_gets_plain_http_with_or_without_a_password(shop, parent):
     assert "etcd.auth.rbac.existingSecret" in helm(shop, "template", "gw", parent, {"etcd": {"auth": {"rbac": {"create": True}}}}, code=1)
 
 
+def test_users_of_the_guide_are_rendered_and_need_roots_password(shop):
+    users = [{"name": "web", "readPrefixes": ["/config/"], "writePrefixes": ["/web/"]}]
+    auth = {"rbac": {"existingSecret": "orders-root", "existingSecretPasswordKey": "password"}}
+    for listed in (users, [], None):
+        assert rendered(shop, ETCD_CHART, {"auth": auth, "instance": {"users": listed}})["spec"].get("users") == listed
+    assert "auth.rbac.existingSecret" in helm(shop, "template", "gw", ETCD_CHART, {"instance": {"users": users}}, code=1)
+
+
 @pytest.mark.parametrize(
     ("values", "fields"),
     [

@@ -160,7 +160,8 @@ def test_printed_steps_end_every_way_in(server, provider, version, tmp_path, is_
         if user == "root":
             credential = call(server, caller, "DescribeEtcdCredentials", InstanceId=instance).response["Credentials"][0]
         else:
-            credential = call(server, caller, "IssueEtcdCertificate", InstanceId=instance, CommonName=user, Days=1).response["Credential"]
+            issued = call(server, caller, "IssueEtcdCertificate", InstanceId=instance, CommonName=user, Days=1, AcceptBypass=True)
+            credential = issued.response["Credential"]
         return write_credentials(credential, tmp_path / folder)
 
     def deletes(files, *flags):

@@ -79,4 +79,4 @@ def test_finance_host_serves_both_finance_regions(server):
 def test_etcd_3_4_and_3_7_are_downloadable_by_default(tmp_path):
     with Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path)}) as empty:
         offered = Sdk(empty.start()).call("DescribeEtcdAvailableVersions")["Versions"]
-    assert {"v3.4.27", "v3.7.1"} <= {one["Version"] for one in offered}
+    assert {"v3.4.27", "v3.7.5"} <= {one["Version"] for one in offered}

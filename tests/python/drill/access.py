@@ -20,11 +20,12 @@ class AccessChanges:
     def __init__(self, changes):
         self._changes, self._owner, self._site, self._model = changes, changes.owner, changes.site, changes.model
 
-    def grant(self):
-        """Gives a new application a prefix of its own. That turns authentication on."""
+    def grant(self, name=None):
+        """Gives a new application a prefix of its own. That turns authentication on. It can get a deleted user's name `again`."""
         owner, access = self._owner, self._model.access
-        user = f"app-{next(owner.numbers)}"
-        folder = self._site.folder / user
+        number = next(owner.numbers)
+        user = max(access.deleted_users, key=_age) if name else f"app-{number}"
+        folder = self._site.folder / f"app-{number}"
         if not access.root_password:
             owner.set_root_password(owner.new_password())
 
@@ -36,10 +37,22 @@ class AccessChanges:
         if owner.uses_passwords:
             address = replace(address, user=user, passwords=((folder / "password").read_text().strip(),))
         self._model.change_access(is_on=True, users=access.users | {"root", user}, granted=access.granted | {(user, address, f"{user}/")})
+        self._model.change_access(deleted_users=access.deleted_users - {user})
         owner.use_hosted(owner.id)
         self._changes.write()
 
-    def dismiss(self):
+    def issue_early(self):
+        """Asks for a limited user's certificate. While authentication is off, that must be refused."""
+        owner = self._owner
+        self._site.run("auth", "role", "set", owner.id, "early", "--prefix=read=early/")
+        self._site.run("auth", "user", "set", owner.id, "early", "--role=early")
+        done = self._site.run("credentials", "issue", owner.id, "--user=early", f"--write={self._site.folder / 'early'}", check=False)
+        if not done.returncode and not self._model.access.is_on:
+            self._site.object("a limited user got a certificate with full access")
+        self._site.run("auth", "user", "delete", owner.id, "early")
+        self._changes.write()
+
+    def dismiss(self, writes=True):
         """Deletes the user of the oldest application."""
         access = self._model.access
         user = min((name for name in access.users if name.startswith("app-")), key=_age)
@@ -47,7 +60,7 @@ class AccessChanges:
         self._site.run("auth", "user", "delete", self._owner.id, user)
         self._site.run("auth", "role", "delete", self._owner.id, user)
         self._model.change_access(users=access.users - {user}, deleted_users=access.deleted_users | {user})
-        self._end(lambda name: name == user, "the credentials of the deleted user {}")
+        self._end(lambda name: name == user, "the credentials of the deleted user {}", writes)
 
     def revoke(self):
         """Revokes the certificate of the newest application."""
@@ -104,12 +117,13 @@ class AccessChanges:
         subprocess.run([program, *flags, "--command-timeout=30s", *words], input=stdin, text=True, check=True, env=ENVIRONMENT)
         self._site.note(f"$ etcdctl {' '.join(words)}")
 
-    def _end(self, is_affected, description):
+    def _end(self, is_affected, description, writes=True):
         access = self._model.access
         affected = {entry for entry in access.granted if is_affected(entry[0])}
         ended = {(description.format(user), address, key) for user, address, key in affected}
         self._model.change_access(granted=access.granted - affected, ended=access.ended | ended)
-        self._changes.write()
+        if writes:
+            self._changes.write()
 
 
 def _age(user):

@@ -14,6 +14,7 @@ SENT_BY = {
     "DisableEtcdArchive": "renew-archive",
     "EnableEtcdArchive": "renew-archive",
     "FinishEtcdMigration": "finish",
+    "GrantEtcdAccess": "grant",
     "HibernateEtcdInstance": "hibernate",
     "ImportEtcdSnapshot": "import-snapshot",
     "ModifyEtcdAttachment": "accept-loss",
@@ -24,8 +25,8 @@ SENT_BY = {
     "RevokeEtcdLease": "end-lease",
     "RotateEtcdCredentials": "rotate",
     "SetEtcdKey": "lease",
-    "SetEtcdRole": "grant",
-    "SetEtcdUser": "grant",
+    "SetEtcdRole": "issue-early",
+    "SetEtcdUser": "issue-early",
     "UndoEtcdKeys": "undo",
     "WakeEtcdInstance": "wake",
 }

@@ -1,6 +1,7 @@
 """The owner's steps for the data and the cluster. Each public method is a step, with `-` in place of `_`."""
 
 import json
+from pathlib import Path
 
 from support.server import installed, version_to_test
 from support.waiting import until
@@ -13,6 +14,8 @@ from .site import PATIENCE
 LEASED = f"{PREFIX}leased/"
 # The line after the one of the tests' default version.
 NEXT_LINE = "v3.6"
+NEIGHBOURS = 2
+MAX_QUARANTINE_BYTES = 5 << 20
 
 
 class Changes:
@@ -97,7 +100,10 @@ class Changes:
         self.site.remove_obstacles()
         command = ("snapshot", "restore", owner.id, "--at=latest", f"--new={name}", "--size=1", "--no-archive")
         owner.commands.preview(*command, "--dry-run")
+        manual = self._manual_snapshots()
         self.site.run(*command, TIMEOUT)
+        for left in self._manual_snapshots() - manual:
+            self.site.object(f"the copy left the snapshot {left}, which never expires")
 
         instance = owner.id_of(name)
         address = owner.root_address(instance)
@@ -110,6 +116,27 @@ class Changes:
             self.site.object("the copy serves without authentication")
         self.site.run("delete", instance, TIMEOUT)
         self.site.run("snapshot", "delete", instance, "--all", "--yes")
+
+    def _manual_snapshots(self):
+        listed = self.site.ask("DescribeEtcdBackups", InstanceId=self.owner.id, Limit=100)["Backups"]
+        return {one["Name"] for one in listed if one["Origin"] == "manual"}
+
+    def delete_neighbours(self):
+        """Creates and deletes other instances. Their creation may be refused for lack of space, and their data stays small."""
+        for _ in range(NEIGHBOURS):
+            name = f"neighbour-{next(self.owner.numbers)}"
+            done = self.site.run("create", name, "--size=1", f"--version={version_to_test()}", TIMEOUT, check=False)
+            if done.returncode:
+                assert "the running members need" in done.text, done.text
+                continue
+            self.site.run("kv", "put", name, "key", "value")
+            self.site.run("delete", name, TIMEOUT)
+
+        quarantines = [one["QuarantinedIn"] for one in json.loads(self.site.run("list", "--deleted", "--output=json").stdout)]
+        for folder in map(Path, filter(None, quarantines)):
+            if (size := sum(file.stat().st_blocks * 512 for file in folder.rglob("*"))) > MAX_QUARANTINE_BYTES:
+                self.site.object(f"a deleted instance with one key keeps {size} bytes")
+        self.write()
 
     def renew_archive(self):
         """Turns the archive off, deletes it, and starts a new one."""

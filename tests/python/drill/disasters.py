@@ -16,6 +16,7 @@ from support.members import member_processes
 from support.store import add_running_time
 from support.waiting import until
 
+from .access import AccessChanges
 from .commands import TIMEOUT
 from .conditions import lasting_cause
 from .copies import run_copy, run_in_place
@@ -325,10 +326,13 @@ class Disasters:
                 )
                 self.site.run("snapshot", "restore", self.owner.id, "--at", "latest", "--replace", "--no-wait", check=False)
 
-    def outdate_members(self):
+    def outdate_members(self, then=None):
+        """With `dismiss`, the owner deletes a user of the outdated cluster before following the advice."""
         self._crash_all(self.site.outdate)
         self.model.members_have(self.changes.imaged)
         self._await_restart()
+        if then:
+            AccessChanges(self.changes).dismiss(writes=False)
 
     def outdate_database(self):
         """The database is older than the last Raft snapshot, so etcd does not start: https://github.com/etcd-io/etcd/issues/12237."""
