@@ -15,8 +15,8 @@ LIMITS = ["--write-prefix", "/app/", "--accept-bypass"]
 
 
 @pytest.fixture(scope="module")
-def server(patient_server):
-    return patient_server
+def server(own_server):
+    return own_server
 
 
 def create(server, version, name):

@@ -257,6 +257,15 @@ export interface CancelEtcdTaskResponse {
   RequestId: string
 }
 
+export interface CheckPolicyRequest {
+  PolicyDocument: string
+}
+
+export interface CheckPolicyResponse {
+  GivesRootCertificate: boolean
+  RequestId: string
+}
+
 export interface CompactEtcdHistoryRequest {
   InstanceId: string
   DryRun?: boolean | null
@@ -533,6 +542,7 @@ export interface DeleteEtcdUserRequest {
 
 export interface DeleteEtcdUserResponse {
   Certificates?: EtcdCertificate[] | null
+  RevokedCount?: number | null
   OpenConnections?: string | null
   RequestId: string
 }
@@ -1546,6 +1556,33 @@ export interface GetUserResponse {
   RequestId: string
 }
 
+export interface GrantEtcdAccessRequest {
+  InstanceId: string
+  Name: string
+  Permissions: EtcdPermission[]
+  Exclusive?: boolean | null
+  Days?: number | null
+  InitialPassword?: string | null
+  KeepCertificates?: boolean | null
+  EnableAuth?: boolean | null
+  EnableAuthLater?: boolean | null
+  AcceptBypass?: boolean | null
+  RootPassword?: string | null
+  DryRun?: boolean | null
+}
+
+export interface GrantEtcdAccessResponse {
+  Created: boolean
+  Roles: string[]
+  Permissions: EtcdPermission[]
+  AuthEnabled: boolean
+  Credential?: EtcdCredential | null
+  SerialNumber?: string | null
+  ExpiresAt?: string | null
+  OpenConnections?: string | null
+  RequestId: string
+}
+
 export interface HibernateEtcdInstanceRequest {
   InstanceId: string
   SkipBackup?: boolean | null
@@ -1579,6 +1616,12 @@ export interface IssueEtcdCertificateRequest {
   InstanceId: string
   CommonName?: string | null
   Days: number
+  OmitName?: boolean | null
+  Replaces?: string | null
+  EnableAuth?: boolean | null
+  EnableAuthLater?: boolean | null
+  AcceptBypass?: boolean | null
+  RootPassword?: string | null
   DryRun?: boolean | null
 }
 
@@ -2114,6 +2157,7 @@ export interface SetEtcdUserRequest {
   Roles?: string[] | null
   CreateOnly?: boolean | null
   ExpectedRoles?: string[] | null
+  KeepCertificates?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -2333,6 +2377,7 @@ export interface Actions {
   AttachRolePolicy: { request: AttachRolePolicyRequest; response: AttachRolePolicyResponse }
   AttachUserPolicy: { request: AttachUserPolicyRequest; response: AttachUserPolicyResponse }
   CancelEtcdTask: { request: CancelEtcdTaskRequest; response: CancelEtcdTaskResponse }
+  CheckPolicy: { request: CheckPolicyRequest; response: CheckPolicyResponse }
   CompactEtcdHistory: { request: CompactEtcdHistoryRequest; response: CompactEtcdHistoryResponse }
   CreateAccessKey: { request: CreateAccessKeyRequest; response: CreateAccessKeyResponse }
   CreateDeviceSignIn: { request: CreateDeviceSignInRequest; response: CreateDeviceSignInResponse }
@@ -2430,6 +2475,7 @@ export interface Actions {
   GetRole: { request: GetRoleRequest; response: GetRoleResponse }
   GetSecurityLastUsed: { request: GetSecurityLastUsedRequest; response: GetSecurityLastUsedResponse }
   GetUser: { request: GetUserRequest; response: GetUserResponse }
+  GrantEtcdAccess: { request: GrantEtcdAccessRequest; response: GrantEtcdAccessResponse }
   HibernateEtcdInstance: { request: HibernateEtcdInstanceRequest; response: HibernateEtcdInstanceResponse }
   ImportEtcdSnapshot: { request: ImportEtcdSnapshotRequest; response: ImportEtcdSnapshotResponse }
   IssueEtcdCertificate: { request: IssueEtcdCertificateRequest; response: IssueEtcdCertificateResponse }

@@ -45,6 +45,7 @@ fn wanted(id: &InstanceId, name: Option<&str>, days: u64) -> IssueEtcdCertificat
         instance_id: id.to_string(),
         common_name: name.map(str::to_owned),
         days,
+        enable_auth_later: Some(true),
         ..Default::default()
     }
 }

@@ -42,6 +42,9 @@ async fn deny_of_a_service_refuses_its_actions() {
                 "RedeemDeviceSignIn",
                 "RedeemSignInCode",
             ]
+        } else if name == "cam" {
+            // This action reads only its own request.
+            &["CheckPolicy"]
         } else {
             &[]
         };

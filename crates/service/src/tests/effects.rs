@@ -214,7 +214,9 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     let request = match parameter {
         "Days" => json!({ "Days": 1 }),
         "EnableAuth" => json!({ "EnableAuth": true }),
-        "RootPassword" if action != "CreateEtcdInstance" => json!({ "EnableAuth": true, "RootPassword": "mine" }),
+        "RootPassword" if ["GrantEtcdAccess", "IssueEtcdCertificate"].contains(&action) => {
+            json!({ "EnableAuth": true, "RootPassword": "mine" })
+        }
         "" | "Name" | "TaskID" | "InstanceId" | "PrometheusId" | "AccountIds" => json!({}),
         "Password" => json!({ "Password": "mine" }),
         "RootPassword" => json!({ "ClientAuth": "password", "RootPassword": "mine" }),
@@ -366,7 +368,8 @@ async fn explicit_deny_holds_for_every_declared_effect() {
         // Without a deny, the action's own permission is enough unless the effect needs an allow.
         let only = policy("allow", &format!("{}:{}", info.product.name(), info.name), "*");
         let answer = world.send_as(&[&only], info.name, &request).await;
-        let needs_allow = !effect.needs.is_empty() || request.get("NewInstance").is_some();
+        let mut of_request = info.effects.iter().filter(|one| one.parameters.is_empty() || one.effect == effect);
+        let needs_allow = of_request.any(|one| !one.effect.needs.is_empty()) || request.get("NewInstance").is_some();
         assert_eq!(is_refusal(&answer), needs_allow, "{} {parameter}: {answer:?}", info.name);
     }
 }
