@@ -86,6 +86,20 @@ def test_archive_stays_off_in_a_bucket_that_denies_deletion(version):
             assert (state(server, "shop")["State"], state(server, "shop")["MaxSizeMiB"]) == ("archiving", 0)
 
 
+@pytest.mark.variant
+def test_archive_that_was_left_off_says_when_the_cause_has_gone(version):
+    with server_with_mount("1g", settings=SETTINGS) as (server, disk):
+        leave_free(disk, 280 * MB)
+        create(server, version, "shop")
+        assert "nearly full" in output_of(server, "archive", "status", "shop")
+
+        leave_free(disk, 800 * MB)
+        said = output_of(server, "archive", "status", "shop")
+        assert "nearly full" not in said and "a cause that has gone" in said
+        cetcd(server, *said.split("`cetcd ")[1].split("`")[0].split())
+        until("the instance is archived", lambda: state(server, "shop")["State"] == "archiving", 60)
+
+
 def local_source(folder, version, flags=()):
     return Source(folder / "source", version, ["127.0.0.1"], ports=(free_port(), free_port()), flags=flags)
 

@@ -14,7 +14,7 @@ pytestmark = [needs_own_members, pytest.mark.timeout(400)]
 LIMITS = ["--write-prefix", "/app/", "--accept-bypass"]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def server(own_server):
     return own_server
 
@@ -56,6 +56,24 @@ def test_certificate_of_a_deleted_user_never_works_again(server, version):
         assert serial in refusal and "--keep-certificates" in refusal
     cetcd(server, *grant, "--keep-certificates")
     until("the kept certificate works", lambda: can_read(server, version, "second"))
+
+
+def test_password_of_a_deleted_user_never_works_again(server, version):
+    known = {"CETCD_ROOT_PASSWORD": "secret"}
+    cetcd(server, "create", "shop", "--size=1", f"--version={version}", "--client-auth=password", **known)
+
+    def granted_password():
+        cetcd(server, "auth", "grant", "shop", "app", "--write-prefix=/app/", "--out=app", "--accept-bypass")
+        return (server.home / "app/password").read_text()
+
+    first = granted_password()
+    cetcd(server, "auth", "user", "delete", "shop", "app")
+    second = granted_password()
+    assert second != first and granted_password() == second
+
+    # A user that cetcd did not delete, as after a restore, keeps the password that its application has.
+    cetcd(server, "ctl", "shop", "--", "user", "delete", "app", **known)
+    assert granted_password() == second
 
 
 def test_limited_user_gets_no_first_certificate_with_full_access(server, version):

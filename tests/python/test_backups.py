@@ -425,12 +425,13 @@ def test_backups_outlive_their_instance_and_make_a_new_one(own_server, version, 
     taken(api, instance, "last")
     api.extension("DeleteEtcdInstance", {"InstanceId": instance})
     wait_until_gone(api, instance)
-    final, last = (s["Name"] for s in api.call("DescribeEtcdSnapshots", {"InstanceId": instance})["Snapshots"])
+    # The default policy may have taken its first snapshot before it was deleted.
+    final, last, *scheduled = (s["Name"] for s in api.call("DescribeEtcdSnapshots", {"InstanceId": instance})["Snapshots"])
     assert final.startswith("final-") and last == "last"
     new = restored(api, {"InstanceId": instance, "SnapshotName": "last", "NewInstance": {"Name": "again"}})
     with Client(described(api, new)["Endpoint"], credentials_of(api, new, tmp_path / "again")) as client:
         assert client.get("kept/a") == "still here"
-    for name in (final, last):
+    for name in (final, last, *scheduled):
         cetcd(server, "snapshot", "delete", instance, name)
     until("the last backup is gone with its key", lambda: not [path for path in below(server.data_dir / "backups" / instance) if path.parent.name.endswith("data")], 30)
     # The record goes after the files, by the same reconciler: the last request may still find it.

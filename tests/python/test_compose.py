@@ -7,6 +7,7 @@ import re
 import shlex
 import signal
 import sys
+from pathlib import Path
 
 import pytest
 from support.docker import engine, program
@@ -496,3 +497,38 @@ def test_backup_under_a_memory_limit_gets_no_process_killed(project):
     project.cetcd("snapshot test etcd large")
     assert lasting <= {pid for pid, _, _ in project.processes()}
     assert "read back" not in project.cetcd("status etcd")
+
+
+OVERWRITE = """
+import base64, http.client, json, os, sys
+connection = http.client.HTTPConnection(sys.argv[1], 2379)
+for number in range(600):
+    key, value = (base64.b64encode(text).decode() for text in (b"/busy/%d" % (number % 10), os.urandom(100_000)))
+    connection.request("POST", "/v3/kv/put", json.dumps({"key": key, "value": value}))
+    response = connection.getresponse()
+    assert response.status == 200, response.read()
+    response.read()
+"""
+
+
+def test_archives_test_after_many_overwrites_waits_or_fits_the_memory_limit(project):
+    def inspect(field):
+        return project.docker.run("docker", "inspect", f"--format={field}", container).stdout.strip()
+
+    def tested_at():
+        return json.loads(project.cetcd("archive status etcd -o json"))["TestedAt"]
+
+    project.etcd.update(environment={"CETCD_BACKUP_ARCHIVE_TEST_SECONDS": "20"})
+    project.compose("up --wait")
+    container = project.compose("ps --quiet etcd").stdout.strip()
+    project.docker.on_host(sys.executable, "-c", OVERWRITE, inspect("{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"))
+    project.cetcd("compact etcd")
+    project.cetcd("defrag etcd")
+
+    lasting = {pid for pid, _, line in project.processes() if "/runtime/" in line or line.endswith("cetcd serve")}
+    used_kib = sum(int(re.search(r"RssAnon:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) for pid in lasting)
+    limit = f"{used_kib // 1024 + 100}m"
+    project.docker.run("docker", "update", f"--memory={limit}", f"--memory-swap={limit}", container)
+    before = tested_at()
+    until("the archive is checked", lambda: tested_at() != before or "only read back" in project.cetcd("status etcd -o json"), 300, 2)
+    assert inspect("{{.State.OOMKilled}}") == "false" and lasting <= {pid for pid, _, _ in project.processes()}

@@ -53,7 +53,7 @@ def test_copy_of_the_preset_opens_only_its_instance(server, instances):
 
 
 def test_advice_opens_only_the_refused_instance(server, instances):
-    viewer = new_user(server, "viewer", policy(["DescribeEtcdIn*", "DescribeEtcdKey*", "DescribeEtcdHist*", "DeleteEtcdKey"], []))
+    viewer = new_user(server, "viewer", policy(["DescribeEtcdIn*", "DescribeEtcdKey*", "DescribeEtcdHist*", "DeleteEtcdKey*"], []))
     assert allowed(server, instances, "viewer", viewer) == set()
 
     advice = output_of(server, "access", "test", "viewer", "DescribeEtcdKeys", "shop")

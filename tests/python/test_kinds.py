@@ -82,7 +82,7 @@ class Person:
         elif command.startswith("cetcd auth password"):
             self.type(command, CETCD_ROOT_PASSWORD=PASSWORD)
         elif command.startswith("cetcd credentials issue"):
-            assert "PRIVATE KEY" in self.type(command)
+            assert "PRIVATE KEY" in self.type(f"{command} --accept-bypass")
         else:
             self.do(command)
 

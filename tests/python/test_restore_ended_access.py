@@ -31,7 +31,7 @@ def rolled_back_shop(server, version, image):
     instance = cetcd(server, "create", "shop", "--size", "1", "--version", version, "--no-archive").strip()
     for role in ("app", "ops"):
         cetcd(server, "auth", "role", "set", "shop", role, "--prefix", f"readwrite=/{role}/")
-    for name in ("contractor", "app", "returned"):
+    for name in ("contractor", "app", "returned", "namesake"):
         cetcd(server, "auth", "user", "set", "shop", name, "--role", "app", "--role", "ops", "--password-stdin", stdin="first")
     cetcd(server, "auth", "enable", "shop", CETCD_ROOT_PASSWORD="secret")
     cetcd(server, "auth", "user", "delete", "shop", "returned")
@@ -50,6 +50,8 @@ def rolled_back_shop(server, version, image):
     cetcd(server, "auth", "user", "delete", "shop", "contractor")
     cetcd(server, "auth", "user", "set", "shop", "app", "--role", "app", "--password-stdin", stdin="second")
     cetcd(server, "auth", "role", "set", "shop", "app", "--prefix", "read=/app/public/")
+    cetcd(server, "auth", "user", "delete", "shop", "namesake")
+    cetcd(server, "auth", "user", "set", "shop", "namesake", "--role", "ops", "--password-stdin", stdin="second")
     cetcd(server, "auth", "user", "set", "shop", "hired", "--role", "ops")
 
 
@@ -66,13 +68,16 @@ def test_restore_after_a_rollback_takes_access_away_again(own_server, version, t
     said = " ".join(output_of(server, *restore).split())
 
     assert cetcd(server, "kv", "get", "shop", "k") == "new"
-    assert users(server) == {"root": ["root"], "app": ["app"], "returned": []}
+    assert users(server) == {"root": ["root"], "app": ["app"], "returned": [], "namesake": ["ops"]}
     (role,) = (one for one in cetcd(server, "auth", "role", "list", "shop", "-o", "json") if one["Name"] == "app")
     assert [(one["Type"], one["Key"]) for one in role["Permissions"]] == [("read", "/app/public/")]
 
-    assert "deleted again by the restore: the users contractor." in preview
-    assert "limited again by the restore: the users app and the roles app." in preview
-    assert "later grants to the users hired." in preview and "passwords of the users app go back" in preview
+    assert "authentication failed" in cetcd(server, "ctl", "shop", "--", "--user=namesake:first", "get", "/ops/k", code=1)
+
+    assert "deleted again by the restore: user contractor." in preview
+    assert "limited again by the restore: user app, role app." in preview
+    assert "afterwards for: user hired, user namesake." in preview and "password in the backup: user app." in preview
+    assert "until you set one: user namesake." in preview and "until you set one: namesake." in said
     assert "deleted or limited again: app, contractor" in said
 
 
@@ -81,6 +86,6 @@ def test_restore_users_brings_back_what_its_dry_run_names(own_server, version, t
     server = own_server
     rolled_back_shop(server, version, tmp_path / "image")
     restore = ["restore", "shop", "newest", "--replace", "--yes", "--restore-users"]
-    assert "back if it has them: the users contractor." in " ".join(output_of(server, *restore, "--dry-run").split())
+    assert "back if it has them: user contractor." in " ".join(output_of(server, *restore, "--dry-run").split())
     cetcd(server, *restore)
     assert users(server)["contractor"] == ["app", "ops"]

@@ -1,8 +1,11 @@
 """A restore has the users and the password that it needs, or says what it lacks."""
 
 import pytest
+from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.deletions import create
+from support.etcd import Client
+from support.life import credentials_of
 from support.server import NO_RATE_LIMIT, needs_own_members, newest_of_each_line, server_fixture
 from support.store import forget
 from support.terminal import on_screen
@@ -33,6 +36,18 @@ def test_revoked_permission_of_the_role_root_does_not_hold_a_restore(server):
 
     cetcd(server, "restore", "roles", "granted", "--replace", "--timeout=60s")
     assert cetcd(server, "kv", "get", "roles", "k") == "v"
+
+
+def test_dry_run_reports_roles_that_are_too_large_to_keep(server, version):
+    instance = create(server, version, "large")
+    cetcd(server, "snapshot", "create", "large", "small")
+    endpoint = cetcd(server, "get", instance, "-o", "json")["Endpoint"]
+    with Client(endpoint, credentials_of(Sdk(server), instance, server.home / instance)) as client:
+        client.add_role("wide", [f"{number}{'k' * 10_000}" for number in range(70)])
+
+    restore = ("restore", "large", "small", "--replace", "--dry-run")
+    assert "more than 640 KiB" in cetcd(server, *restore, code=3)
+    cetcd(server, *restore, "--restore-users")
 
 
 def test_printed_restore_of_a_deleted_instance_has_the_password(server, version):

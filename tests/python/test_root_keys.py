@@ -32,7 +32,7 @@ def test_default_access_needs_the_permission_to_download_credentials(server, ins
     assert "by-root" in cetcd(server, "analyze", instance)
     _, administrator = user_with(server, "administrator", policy("allow", "*"))
     assert not put(server, instance, b"by-administrator", **administrator).error
-    limited = {"Name": "limited", "Policy": policy("allow", ["cetcd:DescribeEtcdKey*", "cetcd:SetEtcdKey"])}
+    limited = {"Name": "limited", "Policy": policy("allow", ["cetcd:DescribeEtcdKey*", "cetcd:SetEtcdKey*"])}
     _, editor = user_with(server, "editor", limited["Policy"])
     for caller in (editor, session_of(call(server, "GetFederationToken", limited, version=STS))):
         assert put(server, instance, b"by-another", **caller).code == OFF

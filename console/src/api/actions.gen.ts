@@ -1282,6 +1282,7 @@ export interface DescribeEtcdUsageResponse {
 
 export interface DescribeEtcdUsersRequest {
   InstanceId: string
+  Name?: string | null
   Offset?: number | null
   Limit?: number | null
 }
@@ -1291,6 +1292,7 @@ export interface DescribeEtcdUsersResponse {
   TotalCount: number
   AuthEnabled: boolean
   PermissionBypass?: EtcdPermissionBypass | null
+  WasDeleted?: boolean | null
   RequestId: string
 }
 

@@ -14,7 +14,7 @@ use super::{
 /// Warns that users and roles have no effect if authentication is off. `subject` names who then has full access.
 pub fn warn_if_off(client: &Client, id: &str, subject: &str) {
     let ui = client.ui();
-    match client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), limit: Some(1), offset: None }) {
+    match client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), limit: Some(1), ..Default::default() }) {
         Ok(users) if users.auth_enabled => {}
         Ok(_) => print_auth_off_warning(ui, id, subject),
         Err(_) => inform!(
@@ -83,9 +83,11 @@ pub fn warn_about_lost_users(client: &Client, id: &str, refused_before: &BTreeSe
     if !lost.is_empty() {
         inform!(
             ui,
-            "warning: the restored data has no role for {}, so etcd refuses their certificates. Give them access again \
-             with `cetcd auth grant --keep-certificates`. Their certificates stay valid.",
-            one_line(&lost.join(", "))
+            "warning: the restored data has no role for {}, so etcd refuses their certificates. For each that should \
+             have access, run `cetcd auth grant {} USER --write-prefix PREFIX --out DIR --keep-certificates`. Their \
+             certificates stay valid.",
+            one_line(&lost.join(", ")),
+            cetcd_core::base::shell::quote(id)
         );
     }
 }

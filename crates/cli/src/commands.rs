@@ -23,6 +23,7 @@ mod ctl;
 mod data_loss;
 mod delete;
 mod doctor;
+mod enforcement;
 mod env;
 mod events;
 mod hibernate;

@@ -2,12 +2,12 @@
 
 use std::{
     fs::File,
-    io::{self, Read},
+    io::{self, IsTerminal, Read},
     os::fd::AsFd,
     sync::OnceLock,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_server::command::password::check_new;
 pub use cetcd_server::command::password::{ROOT_PASSWORD_VARIABLE, from_variable, new_from_variable};
 use cetcd_text::{limits, trim};
@@ -18,6 +18,46 @@ use super::{
     confirm,
     output::{Ui, inform},
 };
+
+/// Where the password comes from: CETCD_ROOT_PASSWORD, standard input, or the terminal.
+#[derive(Debug, clap::Args)]
+pub struct Source {
+    /// Read the root password from standard input instead of CETCD_ROOT_PASSWORD or a prompt
+    #[arg(long)]
+    pub password_stdin: bool,
+}
+
+impl Source {
+    /// The password from standard input or the variable.
+    pub fn read_without_prompt(&self, ui: &Ui) -> Result<Option<SecretString>> {
+        if self.password_stdin {
+            new_from_stdin(ui).map(Some)
+        } else {
+            Ok(new_from_variable(ROOT_PASSWORD_VARIABLE)?.map(Into::into))
+        }
+    }
+}
+
+/// Asks twice for a password, once `check` has accepted the command. Returns `None` without a terminal or an answer.
+pub fn prompt_for_password(prompt: &str, check: impl FnOnce() -> Result<()>) -> Result<Option<SecretString>> {
+    let terminal = Term::stderr();
+    if !(io::stdin().is_terminal() && terminal.is_term()) {
+        return Ok(None);
+    }
+    check()?;
+    let ask = |prompt: &str| -> Result<String> {
+        terminal.write_str(prompt)?;
+        terminal.read_secure_line().context("cannot read the password from the terminal")
+    };
+    let password = ask(prompt)?;
+    if password.is_empty() {
+        return Ok(None);
+    }
+    if ask("Repeat the password: ")? != password {
+        bail!("the passwords do not match. Nothing was changed");
+    }
+    Ok(Some(password.into()))
+}
 
 /// Reads a new password from the first line of standard input.
 pub fn new_from_stdin(ui: &Ui) -> Result<SecretString> {

@@ -16,6 +16,8 @@ action! {
         request: DescribeEtcdUsersRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Lists only the user with this name, 1 to 128 characters. Offset and Limit then have no effect.
+            "Name" name: Option<String> => length(1, 128), example("app");
             /// Number of users to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
             /// Maximum number of users to return, 1 to 100. Default: 100.
@@ -30,6 +32,8 @@ action! {
             "AuthEnabled" auth_enabled: bool => example("true");
             /// Set if a member of a hosted instance runs an etcd version that lets users bypass their permissions.
             "PermissionBypass" permission_bypass: Option<EtcdPermissionBypass>;
+            /// With Name: whether cetcd has deleted that user, and has not created it again.
+            "WasDeleted" was_deleted: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Users":[{"Name":"app","Roles":["app"]}],"TotalCount":1,"AuthEnabled":true,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,

@@ -1,14 +1,11 @@
 //! `cetcd auth`: etcd's own authentication. A password is never an argument, because every user of the machine can read
 //! arguments.
 
-pub mod enforcement;
 mod grant;
 pub mod status;
 mod users;
 
-use std::io::IsTerminal;
-
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use cetcd_api::{
     actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest},
     values::ClientAuth,
@@ -18,7 +15,6 @@ use cetcd_core::{
     report::{condition::ConditionKind, suggestion::Suggestion},
 };
 use clap::Subcommand;
-use console::Term;
 use secrecy::{ExposeSecret, SecretString};
 
 pub use crate::password::ROOT_PASSWORD_VARIABLE;
@@ -27,11 +23,11 @@ use crate::{
     change::{Wait, change_if_needed, request_and_wait},
     client::Client,
     client_needs,
-    commands::data_loss::failing_condition,
+    commands::{data_loss::failing_condition, enforcement::warn_about_open_watches},
     confirm,
     declaration::{Examples, InstanceName},
-    output::{Ui, inform, one_line},
-    password::{current_root_password, existing_from_stdin, new_from_stdin, new_from_variable},
+    output::inform,
+    password::{Source, current_root_password, existing_from_stdin, prompt_for_password},
     steps,
 };
 
@@ -85,14 +81,6 @@ pub enum Auth {
     Role(users::Roles),
 }
 
-/// Where the password comes from: CETCD_ROOT_PASSWORD, standard input, or the terminal.
-#[derive(Debug, clap::Args)]
-pub struct Source {
-    /// Read the root password from standard input instead of CETCD_ROOT_PASSWORD or a prompt
-    #[arg(long)]
-    password_stdin: bool,
-}
-
 pub fn run(global: &Global, auth: &Auth) -> Result<()> {
     let client = &Client::open(global)?;
     match auth {
@@ -138,14 +126,6 @@ fn enable(client: &Client, id: &str, source: &Source, wait: &Wait) -> Result<()>
         inform!(ui, "Clients now need a user and a password.");
     }
     Ok(())
-}
-
-/// Warns if a finished task that narrows access has left connections open. The change has succeeded, so a failed lookup
-/// is not an error.
-pub(super) fn warn_about_open_watches(client: &Client, id: &str) {
-    if let Ok(Some(open)) = failing_condition(client, id, ConditionKind::OldConnectionsClosed) {
-        inform!(client.ui(), "warning: open watches remain: {}", one_line(&open.reason));
-    }
 }
 
 fn disable(client: &Client, id: &str, wait: &Wait) -> Result<()> {
@@ -225,17 +205,6 @@ fn supply_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> R
     Ok(())
 }
 
-impl Source {
-    /// The password from standard input or the variable.
-    fn read_without_prompt(&self, ui: &Ui) -> Result<Option<SecretString>> {
-        if self.password_stdin {
-            new_from_stdin(ui).map(Some)
-        } else {
-            Ok(new_from_variable(ROOT_PASSWORD_VARIABLE)?.map(Into::into))
-        }
-    }
-}
-
 /// Returns root's password, or `None` if none was given.
 fn read_root_password(client: &Client, id: &str, source: &Source, prompt: &str) -> Result<Option<SecretString>> {
     let trial =
@@ -244,25 +213,4 @@ fn read_root_password(client: &Client, id: &str, source: &Source, prompt: &str) 
         || prompt_for_password(prompt, || client.check_with_dry_run(&trial)),
         |password| Ok(Some(password)),
     )
-}
-
-/// Asks twice for a password, once `check` has accepted the command. Returns `None` without a terminal or an answer.
-fn prompt_for_password(prompt: &str, check: impl FnOnce() -> Result<()>) -> Result<Option<SecretString>> {
-    let terminal = Term::stderr();
-    if !(std::io::stdin().is_terminal() && terminal.is_term()) {
-        return Ok(None);
-    }
-    check()?;
-    let ask = |prompt: &str| -> Result<String> {
-        terminal.write_str(prompt)?;
-        terminal.read_secure_line().context("cannot read the password from the terminal")
-    };
-    let password = ask(prompt)?;
-    if password.is_empty() {
-        return Ok(None);
-    }
-    if ask("Repeat the password: ")? != password {
-        bail!("the passwords do not match. Nothing was changed");
-    }
-    Ok(Some(password.into()))
 }

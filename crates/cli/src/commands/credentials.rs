@@ -32,7 +32,7 @@ use crate::{
     change::{Wait, request_and_wait},
     client::Client,
     client_needs::{self, Connection},
-    commands::auth::enforcement::{Choices, Enforcement},
+    commands::enforcement::{Choices, Enforcement},
     confirm,
     declaration::{CalledElsewhere, Common, Examples, InstanceName, Parameters, Rare},
     ignored::{Ignores, WRITES_FILES, With, Without, warn},

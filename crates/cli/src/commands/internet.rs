@@ -4,7 +4,7 @@ use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdInternetRequest, DisableEtcdInternetRequest, EnableEtcdInternetRequest};
 use clap::Subcommand;
 
-use super::auth::warn_about_open_watches;
+use super::enforcement::warn_about_open_watches;
 use crate::{
     Global,
     change::{Wait, request_and_wait},

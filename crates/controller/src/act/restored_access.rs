@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cetcd_cluster::Target;
 use cetcd_core::{
-    Status,
+    InstanceId, Status,
     desired::instance::Restore,
     effects::user_step::UserStep,
     recorded::{
@@ -67,12 +67,13 @@ pub(super) async fn settle(
         {
             applied.cluster_id = cluster_id;
         }
-        let mut ended = None;
+        let mut ended = Reason::default();
         if users == UsersAfterRestore::Limited && changes.value.may_revive_access(&data) {
             let restored = read_restored_users(world, subject, serving).await?;
-            ended = end_access_again(world, &targets, &restored, &changes.value.limit(&data, &restored)).await?;
+            let limited = changes.value.limit(&data, &restored);
+            ended = end_access_again(world, &instance.id, &targets, &restored, &limited).await?;
         }
-        Reason::from(ended).and(list_users(world, &targets).await)
+        ended.and(list_users(world, &targets).await)
     };
 
     // If the owner has asked for a state, the planner applies it before it opens the endpoint.
@@ -93,20 +94,27 @@ pub(super) async fn settle(
 /// Takes away the access that `restored` has beyond `limited`, and names the users and roles that had some.
 async fn end_access_again(
     world: &World,
+    id: &InstanceId,
     targets: &[Target],
     restored: &UserTable,
     limited: &UserTable,
-) -> Result<Option<Fact>> {
-    // Both tables have the same passwords, so none is drawn.
-    let plan =
-        plan_users(restored, limited, &PasswordSources { takes_hashes: false, root: None, random: &String::new });
+) -> Result<Reason> {
+    // A user whose hash differs gets a password that nobody knows.
+    let plan = {
+        let random = || world.entropy.lowercase_alphanumeric(RANDOM_PASSWORD_CHARS);
+        plan_users(restored, limited, &PasswordSources { takes_hashes: false, root: None, random: &random })
+    };
     apply_plan(world, targets, &plan).await?;
 
-    let users = restored.users.iter().filter(|(name, user)| limited.users.get(*name) != Some(user));
+    let users =
+        restored.users.iter().filter(|(name, user)| limited.users.get(*name).is_none_or(|now| now.roles != user.roles));
     let roles = restored.roles.iter().filter(|(name, role)| limited.roles.get(*name) != Some(role));
     let names: BTreeSet<&String> = users.map(|(name, _)| name).chain(roles.map(|(name, _)| name)).collect();
     let names: Vec<String> = names.into_iter().cloned().collect();
-    Ok((!names.is_empty()).then(|| Fact::AccessEndedAgain { names: list(&names) }))
+    let ended = (!names.is_empty()).then(|| Fact::AccessEndedAgain { names: list(&names) });
+    let lost = &plan.lost_passwords;
+    let lost = (!lost.is_empty()).then(|| Fact::FormerPasswordsEnded { names: list(lost), id: id.to_string() });
+    Ok(Reason::from(ended).and(lost))
 }
 
 async fn apply_plan(world: &World, targets: &[Target], plan: &UserPlan) -> Result<()> {

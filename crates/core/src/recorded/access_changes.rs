@@ -40,6 +40,8 @@ struct Subject<T> {
     narrowed: Option<Stamp>,
     widened: Option<Stamp>,
     password: Option<Stamp>,
+    /// Its last deletion, which a later one of the same name does not undo.
+    deleted: Option<Stamp>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,10 +140,11 @@ impl<T: Right> Transition<T> {
             return;
         }
 
-        let new = Subject { state: None, narrowed: None, widened: None, password: None };
+        let new = Subject { state: None, narrowed: None, widened: None, password: None, deleted: None };
         let subject = all.entry(self.name.clone()).or_insert(new);
         subject.state.clone_from(&self.after);
-        for (happens, stamp) in [narrows, widens, replaces_password].into_iter().zip(subject.stamps_mut()) {
+        let deletes = narrows && self.after.is_none();
+        for (happens, stamp) in [narrows, widens, replaces_password, deletes].into_iter().zip(subject.stamps_mut()) {
             if happens {
                 *stamp = Some(Stamp { number, at: None });
             }
@@ -159,8 +162,8 @@ pub struct AccessChange {
 }
 
 impl<T> Subject<T> {
-    fn stamps_mut(&mut self) -> [&mut Option<Stamp>; 3] {
-        [&mut self.narrowed, &mut self.widened, &mut self.password]
+    fn stamps_mut(&mut self) -> [&mut Option<Stamp>; 4] {
+        [&mut self.narrowed, &mut self.widened, &mut self.password, &mut self.deleted]
     }
 
     /// The least valuable subject sorts first.
@@ -175,6 +178,8 @@ impl<T> Subject<T> {
 pub struct Missing {
     /// Those that were deleted.
     pub deleted: Vec<String>,
+    /// Those that were deleted and created again.
+    pub recreated: Vec<String>,
     /// Those that lost some access.
     pub narrowed: Vec<String>,
     /// Those that were created or got more access.
@@ -245,6 +250,11 @@ impl AccessChanges {
         self.users.contains_key(name)
     }
 
+    /// Whether cetcd has deleted the user `name`, and has not created it again.
+    pub fn has_deleted(&self, name: &str) -> bool {
+        self.users.get(name).is_some_and(|user| user.state.is_none() && user.deleted.is_some())
+    }
+
     /// The permissions that cetcd last gave the user `name` through the role of that name.
     pub fn granted(&self, name: &str) -> &[StoredPermission] {
         let roles = self.users.get(name).and_then(|user| user.state.as_ref());
@@ -262,6 +272,10 @@ impl AccessChanges {
 
     fn lacks_narrowing<T>(&self, data: &RestoredData, subject: &Subject<T>) -> bool {
         subject.narrowed.as_ref().is_some_and(|stamp| !self.is_in(data, stamp))
+    }
+
+    fn is_recreated_after<T>(&self, data: &RestoredData, subject: &Subject<T>) -> bool {
+        subject.state.is_some() && subject.deleted.as_ref().is_some_and(|stamp| !self.is_in(data, stamp))
     }
 
     /// Whether `data` is from before a grant or a new password. Data of a later branch usually has it. This decides
@@ -283,12 +297,18 @@ impl AccessChanges {
             || self.roles.values().any(|role| self.lacks_narrowing(data, role))
     }
 
-    /// The users and roles of `data`, without the access that was taken away since.
+    /// The users and roles of `data`, without the access that was taken away since. A user that was deleted and created
+    /// again stays for its new certificates, but gets an empty hash, because its password belongs to the deleted one.
     pub fn limit(&self, data: &RestoredData, restored: &UserTable) -> UserTable {
         let mut limited = restored.clone();
         for (name, user) in self.users.iter().filter(|(_, user)| self.lacks_narrowing(data, user)) {
             match (&user.state, limited.users.get_mut(name)) {
-                (Some(kept), Some(stored)) => stored.roles.retain(|role| kept.contains(role)),
+                (Some(kept), Some(stored)) => {
+                    stored.roles.retain(|role| kept.contains(role));
+                    if let Some(hash) = stored.password.as_mut().filter(|_| self.is_recreated_after(data, user)) {
+                        hash.0.clear();
+                    }
+                }
                 _ => drop(limited.users.remove(name)),
             }
         }
@@ -308,7 +328,10 @@ impl AccessChanges {
 
     /// The changes that `data` lacks: those of users, and those of roles.
     pub fn missing_from(&self, data: &RestoredData) -> [Missing; 2] {
-        [self.missing_among(data, &self.users), self.missing_among(data, &self.roles)]
+        let mut users = self.missing_among(data, &self.users);
+        users.narrowed.retain(|name| !users.recreated.contains(name));
+        users.passwords.retain(|name| !users.recreated.contains(name));
+        [users, self.missing_among(data, &self.roles)]
     }
 
     fn missing_among<T>(&self, data: &RestoredData, all: &BTreeMap<String, Subject<T>>) -> Missing {
@@ -317,6 +340,7 @@ impl AccessChanges {
         };
         Missing {
             deleted: names(&|one| one.state.is_none() && self.lacks_narrowing(data, one)),
+            recreated: names(&|one| self.is_recreated_after(data, one)),
             narrowed: names(&|one| one.state.is_some() && self.lacks_narrowing(data, one)),
             widened: names(&|one| one.state.is_some() && self.precedes(data, one.widened.as_ref())),
             passwords: names(&|one| one.state.is_some() && self.precedes(data, one.password.as_ref())),
@@ -326,8 +350,10 @@ impl AccessChanges {
     /// Records that a restore of `data` has begun `branch`, and forgets the changes that it has undone.
     pub fn settle(&mut self, data: &RestoredData, branch: &Branch, users: UsersAfterRestore) {
         let before = self.clone();
-        let forget_undone = |[narrowed, widened, password]: [&mut Option<Stamp>; 3]| {
-            narrowed.take_if(|stamp| users == UsersAfterRestore::OfBackup && !before.is_in(data, stamp));
+        let forget_undone = |[narrowed, widened, password, deleted]: [&mut Option<Stamp>; 4]| {
+            for stamp in [narrowed, deleted] {
+                stamp.take_if(|stamp| users == UsersAfterRestore::OfBackup && !before.is_in(data, stamp));
+            }
             for stamp in [widened, password] {
                 stamp.take_if(|stamp| users != UsersAfterRestore::Kept && before.precedes(data, Some(stamp)));
             }

@@ -13,16 +13,14 @@ use cetcd_server::system::SystemEntropy;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
 
-use super::{
-    enforcement::{Choices, Enforcement},
-    users::{PermissionDisplay, permission},
-};
+use super::users::{PermissionDisplay, permission};
 use crate::{
     address::Choice,
     auth_warning::print_auth_off_warning,
     client::Client,
     client_needs::{self, Connection},
     commands::credentials::{self, CredentialsDir, describe_foreign_certificate, describe_other_users_login},
+    commands::enforcement::{Choices, Enforcement},
     declaration::{CalledElsewhere, InstanceName, Parameters, Rare},
     key_text::Escaped,
     output::{Format, Ui, inform, one_line},
@@ -208,15 +206,21 @@ fn describe(permissions: &[EtcdPermission]) -> String {
 /// Saves the files of a user with a password, and returns the password that a new user must get.
 ///
 /// The files are written first, so that a failure cannot lose the password. A running application keeps working: an
-/// existing user keeps its password, and a new user gets the password that is saved in the directory, if there is one.
+/// existing user keeps its password, and a user that a restore has lost gets the password that is saved in the directory.
+/// The password of a user that was deleted is never used again.
 fn save_login(client: &Client, grant: &Grant, place: &CredentialsDir) -> Result<(Connection, Option<SecretString>)> {
-    let users = client.list(&DescribeEtcdUsersRequest { instance_id: grant.id.clone(), ..Default::default() })?;
-    let is_new = users.iter().all(|user| user.name != grant.user);
+    let name = Some(grant.user.clone());
+    let found = client.call(&DescribeEtcdUsersRequest { instance_id: grant.id.clone(), name, ..Default::default() })?;
+    let is_new = found.total_count == 0;
     let has_tls = client.instance(&grant.id)?.endpoint.as_ref().is_some_and(|url| url.starts_with("https:"));
     let fetched = has_tls.then(|| credentials::fetch(client, &grant.id, true)).transpose()?;
     let ca = fetched.as_ref().and_then(|reply| reply.credentials.as_ref()?.first()?.ca_cert.as_deref());
 
     let generate = || SystemEntropy.alphanumeric(PASSWORD_LENGTH).into();
-    let password = if is_new { Some(place.saved_password()?.unwrap_or_else(generate)) } else { None };
+    let saved = if is_new && found.was_deleted != Some(true) { place.saved_password()? } else { None };
+    if saved.is_some() {
+        inform!(client.ui(), "The user gets the password that is already saved in {}.", grant.out.display());
+    }
+    let password = is_new.then(|| saved.unwrap_or_else(generate));
     Ok((place.save_login(&grant.user, password.as_ref(), ca)?, password))
 }

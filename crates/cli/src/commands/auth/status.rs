@@ -17,7 +17,8 @@ struct Status {
 }
 
 fn read(client: &Client, id: &str) -> Result<Status> {
-    let reply = client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), offset: None, limit: Some(1) })?;
+    let reply =
+        client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), limit: Some(1), ..Default::default() })?;
     Ok(Status { auth_enabled: reply.auth_enabled, user_count: reply.total_count })
 }
 

@@ -16,7 +16,6 @@ use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
-use super::{new_from_stdin, prompt_for_password};
 use crate::{
     auth_warning::warn_if_off,
     client::Client,
@@ -25,6 +24,7 @@ use crate::{
     key_text::{Escaped, escape_key_as_word},
     open_connections,
     output::{inform, one_line},
+    password::{new_from_stdin, prompt_for_password},
 };
 
 /// Users of a cluster.
@@ -186,7 +186,7 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
                 (_, true) => {
                     let typed =
                         prompt_for_password(&format!("Password for {name}: "), || client.check_with_dry_run(&request))?;
-                    Some(typed.context("no password was entered")?)
+                    Some(typed.context("no password was entered. In a script, use --password-stdin")?)
                 }
                 _ => None,
             };

@@ -1,5 +1,5 @@
 use super::*;
-use crate::security::users::StoredUser;
+use crate::security::users::{Bcrypt, StoredUser};
 
 fn branch(number: u64) -> Branch {
     Branch { number, id: format!("branch-{number}"), ..Branch::default() }
@@ -32,7 +32,8 @@ fn record_of(changes: &[AccessChange]) -> AccessChanges {
 }
 
 fn backup() -> UserTable {
-    let stored = StoredUser { password: None, roles: vec!["app".to_owned(), "ops".to_owned()] };
+    let stored =
+        StoredUser { password: Some(Bcrypt("hash".to_owned())), roles: vec!["app".to_owned(), "ops".to_owned()] };
     UserTable {
         users: [("app".to_owned(), stored.clone()), (ROOT.to_owned(), stored)].into(),
         roles: [("app".to_owned(), vec![prefix("/app/", "/app0")])].into(),
@@ -73,6 +74,14 @@ fn user_that_was_given_back_gets_only_its_new_roles() {
     assert_eq!(record.limit(&data(1, 9), &backup()).users["app"].roles, ["app"]);
     let [users, _] = record.missing_from(&data(1, 15));
     assert_eq!(users, Missing { widened: vec!["app".to_owned()], ..Missing::default() });
+}
+
+#[test]
+fn password_of_a_deleted_user_does_not_pass_to_its_namesake() {
+    let record = record_of(&[user("app", Some(&["app"]), None), user("app", None, Some(&["app"]))]);
+    let hash_after_restore = |index| record.limit(&data(1, index), &backup()).users["app"].password.clone();
+    assert_eq!(hash_after_restore(9), Some(Bcrypt(String::new())));
+    assert_eq!(hash_after_restore(20), backup().users["app"].password);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::{Context, Service, dry_run, handlers::instances::client_auth::check_p
 
 const RANDOM_PASSWORD_CHARS: usize = 32;
 /// Limits for a list of names in a message.
-const MAX_LISTED_NAMES: usize = 20;
+pub(crate) const MAX_LISTED_NAMES: usize = 20;
 const MAX_NAME_CHARS: usize = 64;
 
 /// The parameters that IssueEtcdCertificate and GrantEtcdAccess share.

@@ -39,12 +39,30 @@ impl Handler<DescribeEtcdUsers> for Service {
         let instance = self.visible_instance(context, &request.instance_id)?;
         let through = self.member_targets(&instance).await?;
         let part = requested_page(request.offset, request.limit);
-        let users = self.clusters.reader.users(&through, part);
-        let (users, auth_enabled) = tokio::try_join!(users, self.clusters.reader.auth_enabled(&through))
+        let reader = &self.clusters.reader;
+        let listing = async {
+            if let Some(name) = &request.name {
+                let roles = reader.user_roles(&through, name).await?;
+                let found = Vec::from_iter(roles.map(|roles| EtcdUser { name: name.clone(), roles }));
+                return Ok((found.len(), found));
+            }
+            let page = reader.users(&through, part).await?;
+            Ok((
+                page.total,
+                page.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect(),
+            ))
+        };
+        let ((total, users), auth_enabled) = tokio::try_join!(listing, reader.auth_enabled(&through))
             .map_err(|reason| unresponsive_error(&instance.id, &reason))?;
+
+        let was_deleted = match &request.name {
+            Some(name) => Some(self.access_changes(&instance.id).await?.value.has_deleted(name)),
+            None => None,
+        };
         Ok(DescribeEtcdUsersResponse {
-            users: Some(users.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect()),
-            total_count: users.total as u64,
+            users: Some(users),
+            total_count: total as u64,
+            was_deleted,
             auth_enabled,
             permission_bypass: self.permission_bypass(context, &instance),
         })

@@ -17,6 +17,9 @@ macro_rules! with_restored_facts { ($($other:tt)+) => { facts! {
     AccessEndedAgain { names: String }
         "the backup had access that cetcd took away later, so these users and roles were deleted or limited again: {names}"
         / "备份中含有此后已被 cetcd 收回的访问权限，因此已再次删除或限制以下用户和角色：{names}",
+    FormerPasswordsEnded { names: String, id: String }
+        "these users were deleted and created again after the backup, so they cannot log in with a password until you set one: {names}. Run `cetcd auth user set {id} USER --password`. Certificates still work"
+        / "以下用户在备份之后被删除并重新创建，重新设置之前不能用密码登录：{names}。请执行 `cetcd auth user set {id} USER --password`。证书不受影响",
     PasswordsNotKept { names: String, id: String }
         "etcd could not take over the passwords of these users, so they cannot log in with a password until you set one: {names}. Run `cetcd auth user set {id} USER --password`, or `cetcd auth password {id}` for root. Certificates still work"
         / "etcd 无法沿用以下用户的密码，重新设置之前，这些用户不能用密码登录：{names}。请执行 `cetcd auth user set {id} USER --password`；root 请用 `cetcd auth password {id}`。证书不受影响",

@@ -12,7 +12,10 @@ use cetcd_core::{
 use super::requested::ResolvedRestore;
 use crate::{
     Service,
-    handlers::{archive::watched::add_dry_run_warning, data::enforcement::name_list},
+    handlers::{
+        archive::watched::add_dry_run_warning,
+        data::enforcement::{MAX_LISTED_NAMES, name_list},
+    },
 };
 
 impl Service {
@@ -71,6 +74,21 @@ fn describe(changes: &AccessChanges, data: &RestoredData, restores_users: bool) 
             )
         });
     }
+    if let Some(names) = subjects(&users.recreated, &[]) {
+        lines.push(if restores_users {
+            text!(
+                [names],
+                "Deleted and created again after this backup, and back to their former password and roles: {names}.",
+                "在此备份之后被删除并重新创建，将恢复原有的密码和角色：{names}。"
+            )
+        } else {
+            text!(
+                [names],
+                "Deleted and created again after this backup, and without a password until you set one: {names}.",
+                "在此备份之后被删除并重新创建，重新设置之前没有可用的密码：{names}。"
+            )
+        });
+    }
     if let Some(names) = subjects(&users.narrowed, &roles.narrowed) {
         lines.push(if restores_users {
             text!(
@@ -89,16 +107,12 @@ fn describe(changes: &AccessChanges, data: &RestoredData, restores_users: bool) 
     if let Some(names) = subjects(&users.widened, &roles.widened) {
         lines.push(text!(
             [names],
-            "The backup lacks the later grants to {names}. Repeat them afterwards.",
-            "备份中没有此后对{names}的授权，请在恢复后重新授权。"
+            "The backup lacks later grants, so repeat them afterwards for: {names}.",
+            "备份中没有此后的授权，请在恢复后重新授权：{names}。"
         ));
     }
     if let Some(names) = subjects(&users.passwords, &[]) {
-        lines.push(text!(
-            [names],
-            "The passwords of {names} go back to those in the backup.",
-            "{names}的密码将回到备份中的密码。"
-        ));
+        lines.push(text!([names], "Back to the password in the backup: {names}.", "将恢复为备份中的密码：{names}。"));
     }
     if changes.is_incomplete {
         lines.push(text!(
@@ -111,14 +125,13 @@ fn describe(changes: &AccessChanges, data: &RestoredData, restores_users: bool) 
 
 /// Names users and roles. `None` if there are none.
 fn subjects(users: &[String], roles: &[String]) -> Option<Text> {
-    let user_names = name_list(users);
-    let role_names = name_list(roles);
-    match (users.is_empty(), roles.is_empty()) {
-        (true, true) => None,
-        (false, true) => Some(text!("the users {user_names}", "用户 {user_names} ")),
-        (true, false) => Some(text!("the roles {role_names}", "角色 {role_names} ")),
-        (false, false) => {
-            Some(text!("the users {user_names} and the roles {role_names}", "用户 {user_names} 和角色 {role_names} "))
-        }
-    }
+    let users = users.iter().map(|name| ("user", "用户", name));
+    let all: Vec<_> = users.chain(roles.iter().map(|name| ("role", "角色", name))).collect();
+    let listed = all.iter().take(MAX_LISTED_NAMES).map(|(en, zh, name)| {
+        let name = name_list(&[name]);
+        (format!("{en} {name}"), format!("{zh} {name}"))
+    });
+    let more = (all.len() > MAX_LISTED_NAMES).then(|| format!("… (+{})", all.len() - MAX_LISTED_NAMES));
+    let (en, zh): (Vec<_>, Vec<_>) = listed.chain(more.clone().zip(more)).unzip();
+    (!all.is_empty()).then(|| Text::new(en.join(", "), zh.join("、")))
 }

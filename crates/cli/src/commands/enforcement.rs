@@ -7,16 +7,17 @@ use cetcd_api::{
     structures::{EtcdTextSpan, EtcdUser},
     values::ClientAuth,
 };
-use cetcd_core::security::users::ROOT;
+use cetcd_core::{report::condition::ConditionKind, security::users::ROOT};
 use secrecy::ExposeSecret;
 
-use super::{ROOT_PASSWORD_VARIABLE, Source, prompt_for_password, warn_about_open_watches};
+use super::data_loss::failing_condition;
 use crate::{
     change::{PriorTasks, Wait, await_tasks},
     client::{Client, Error},
     client_needs, confirm,
     declaration::Rare,
     output::{inform, one_line},
+    password::{ROOT_PASSWORD_VARIABLE, Source, prompt_for_password},
 };
 
 /// The maximum number of names in one line of the list of clients.
@@ -205,4 +206,12 @@ fn describe_connected_clients(client: &Client, id: &str, has_certificates: bool)
 fn abbreviated_list(names: &[String]) -> String {
     let first = one_line(&names[..names.len().min(MAX_LISTED_NAMES)].join(", "));
     if names.len() > MAX_LISTED_NAMES { format!("{first} and {} more", names.len() - MAX_LISTED_NAMES) } else { first }
+}
+
+/// Warns if a finished task that narrows access has left connections open. The change has succeeded, so a failed lookup
+/// is not an error.
+pub fn warn_about_open_watches(client: &Client, id: &str) {
+    if let Ok(Some(open)) = failing_condition(client, id, ConditionKind::OldConnectionsClosed) {
+        inform!(client.ui(), "warning: open watches remain: {}", one_line(&open.reason));
+    }
 }
