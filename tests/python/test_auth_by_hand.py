@@ -100,11 +100,13 @@ def test_changed_root_password_is_no_outage(service, receiver, etcd):
     assert_served()
     cetcd(service, "recover", "shop", "--yes", code=1)
     assert "rejected this password" in cetcd(service, "auth", "password", "shop", "--password-stdin", stdin="first\n", code=3)
-    assert receiver.heard("Reconciled") == ["firing"]
+    # A kill just after a delivery repeats it.
+    fired = receiver.heard("Reconciled")
+    assert fired in (["firing"], ["firing", "firing"])
 
     shop.supply_password()
     cetcd(service, "snapshot", "create", "shop", "after")
-    until("the alert resolves", lambda: receiver.heard("Reconciled") == ["firing", "resolved"])
+    until("the alert resolves", lambda: receiver.heard("Reconciled") == [*fired, "resolved"])
     assert not [kind for kind in OUTAGES if receiver.heard(kind)]
     assert "MemberDown" not in str(cetcd(service, "events", "shop", "--output", "json"))
     assert shop.pids() == pids

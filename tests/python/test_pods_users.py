@@ -1,7 +1,10 @@
 """The applications that an `EtcdInstance` declares, on a real Kubernetes."""
 
 import json
+import os
+import re
 import threading
+from pathlib import Path
 
 import grpc
 import pytest
@@ -31,6 +34,10 @@ def server(request):
     kubectl("create", "namespace", shop.namespace)
     shop.put_secret("root", {"password": "secret"})
     server = ShiftedServer(getattr(request, "param", 0))
+    # The API server's certificate is not yet valid for a service that starts in the past.
+    trusting = re.sub(r'certificate-authority: "[^"]*"', "insecure-skip-tls-verify: true", Path(os.environ["KUBECONFIG"]).read_text())
+    server.settings["KUBECONFIG"] = str(server.home / "kubeconfig")
+    (server.home / "kubeconfig").write_text(trusting)
     server.config.write_text(f'{config()}custom_resources = true\nresource_namespaces = ["{shop.namespace}"]\n')
     with server:
         server.on_exit.callback(kubectl, "delete", "namespace", shop.namespace, "--ignore-not-found", "--timeout=2m")
@@ -167,7 +174,7 @@ def test_declared_users_follow_edits_a_restore_a_new_resource_and_a_bootstrap(se
     late = Application("late", tmp_path)
     secrets = [one.secret() for one in (web, gateway, late)]
     shop.edit("orders", restore={"token": shop.recovery("orders")["restoreToken"], "snapshot": "early", "restoreUsers": True})
-    until("the restore has finished", lambda: "restore" in server.cetcd("tasks", "orders") and shop.status("orders")["phase"] == "running", 240, 1)
+    shop.condition("orders", "Restored", type_="RestoreApplied", patience=240)
     until("the users work again", lambda: late.can_read("/late/k") and web.can_read("/new/k") and not web.can_read("/web/k"), 120, 1)
 
     # Neither a restart of the service nor a new resource changes anything.

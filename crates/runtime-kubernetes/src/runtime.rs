@@ -474,6 +474,10 @@ impl ManagedObjects for Runtime {
     }
 
     fn describe_volume(&self, ordinal: u32) -> Option<cetcd_runtime::VolumeDescription> {
-        Some(crate::volume_copy::describe(&self.on.namespace, &self.id, ordinal))
+        let present = self.cached_objects().ok();
+        let name = object_name(&self.id, ordinal);
+        let claim = present.as_ref().and_then(|present| present.get(Kind::PersistentVolumeClaim, &name));
+        let user = claim.map_or_default(crate::manifests::Profile::from_object).user;
+        Some(crate::volume_copy::describe(&self.on.namespace, &self.id, ordinal, user))
     }
 }

@@ -1,17 +1,15 @@
 //! The commands that copy a member's data out of its volume. The members' own images have neither a shell nor tar.
 
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, desired::pods::PodUser};
 use cetcd_runtime::VolumeDescription;
 use serde_json::json;
 
 use crate::{manifests::object_name, release::member_data_path};
 
 const IMAGE: &str = "busybox:stable";
-/// The owner of the members' files.
-const USER_ID: u32 = 65532;
 
-/// Describes the volume of a member. The pod of the commands meets the `restricted` Pod Security Standard.
-pub fn describe(namespace: &str, id: &InstanceId, ordinal: u32) -> VolumeDescription {
+/// Describes the volume of a member that ran as `user`. The pod of the commands meets the `restricted` Pod Security Standard.
+pub fn describe(namespace: &str, id: &InstanceId, ordinal: u32, user: PodUser) -> VolumeDescription {
     let claim = object_name(id, ordinal);
     let pod = format!("copy-{claim}");
     let container = json!({
@@ -21,17 +19,25 @@ pub fn describe(namespace: &str, id: &InstanceId, ordinal: u32) -> VolumeDescrip
         "volumeMounts": [{ "name": "data", "mountPath": "/data", "readOnly": true }],
         "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
     });
+    // An fsGroup would let the kubelet change the files' modes.
+    let mut context = json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } });
+    if let PodUser::Fixed(id) = user {
+        context["runAsUser"] = id.into();
+        context["runAsGroup"] = id.into();
+    }
     let overrides = json!({ "spec": {
         "containers": [container],
         "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": claim } }],
-        "securityContext": { "runAsNonRoot": true, "runAsUser": USER_ID, "seccompProfile": { "type": "RuntimeDefault" } },
+        "securityContext": context,
     } });
 
     let kubectl = format!("kubectl -n {namespace}");
+    let data = member_data_path(id, ordinal);
     let copy_steps = vec![
         format!("{kubectl} run {pod} --image={IMAGE} --restart=Never --overrides='{overrides}'"),
         format!("{kubectl} wait --for=condition=Ready --timeout=5m pod/{pod}"),
-        format!("{kubectl} cp {pod}:{} ./{claim}", member_data_path(id, ordinal).display()),
+        // `kubectl cp` reports no error if it cannot read the folder.
+        format!("mkdir {claim} && {kubectl} exec {pod} -- tar cf - -C {} . | tar xf - -C {claim}", data.display()),
         format!("{kubectl} delete pod {pod} --now"),
     ];
     VolumeDescription { claim, copy_steps }

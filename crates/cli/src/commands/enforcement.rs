@@ -78,7 +78,7 @@ impl Enforcement {
         let mut outcome = check(choices.clone());
         let needs_auth = asks_for(&outcome, "EnableAuthLater");
         let needs_consent = is_interactive && asks_for(&outcome, "AcceptBypass");
-        if !(self.enable_auth || needs_auth || needs_consent) {
+        if !((self.enable_auth && outcome.is_ok()) || needs_auth || needs_consent) {
             return outcome.map(|()| choices);
         }
 

@@ -21,7 +21,7 @@ impl StateInputs<'_> {
             (State::External, "RestoreEtcdSnapshot") => no_in_place_restore_for_external(id),
             (State::External, "ReleaseEtcdInstance") => no_release_for_external(id),
             (State::External, "DescribeEtcdCredentials") => no_credentials_for_external(id),
-            (State::External, "IssueEtcdCertificate" | "SetEtcdUser" | "SetEtcdRole") => {
+            (State::External, "GrantEtcdAccess" | "IssueEtcdCertificate" | "SetEtcdUser" | "SetEtcdRole") => {
                 no_user_management_for_external(id, action)
             }
             (State::External, "ModifyEtcdAttribute") if matches!(parameter, Some("Password" | "EnableAuth")) => {
