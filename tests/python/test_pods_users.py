@@ -103,7 +103,7 @@ def applied(name="orders"):
 
 def changes_by_the_resource(server):
     records = server.cetcd("audit", "list", "--limit", "100", "-o", "json")
-    return [one["RequestId"] for one in records if "EtcdInstance/" in json.dumps(one)]
+    return [(one["Time"], one["Action"]) for one in records if "EtcdInstance/" in json.dumps(one)]
 
 
 @pytest.mark.parametrize("server", [CERTIFICATE_AGE], indirect=True)

@@ -36,8 +36,8 @@ pub fn describe(namespace: &str, id: &InstanceId, ordinal: u32, user: PodUser) -
     let copy_steps = vec![
         format!("{kubectl} run {pod} --image={IMAGE} --restart=Never --overrides='{overrides}'"),
         format!("{kubectl} wait --for=condition=Ready --timeout=5m pod/{pod}"),
-        // `kubectl cp` reports no error if it cannot read the folder.
-        format!("mkdir {claim} && {kubectl} exec {pod} -- tar cf - -C {} . | tar xf - -C {claim}", data.display()),
+        // Kubernetes can cut off the end of a large stream.
+        format!("{kubectl} cp --retries=20 {pod}:{} ./{claim}", data.display()),
         format!("{kubectl} delete pod {pod} --now"),
     ];
     VolumeDescription { claim, copy_steps }
