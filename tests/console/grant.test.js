@@ -72,7 +72,10 @@ chapter('a deleted user is listed with the root certificate that it downloaded',
   cetcd('access', 'policy', 'attach', 'wide', 'leaver');
   shell(`TENCENTCLOUD_SECRET_ID=${SecretId} TENCENTCLOUD_SECRET_KEY=${SecretKey} cetcd credentials ${id} >/dev/null`);
   await go('/users');
-  await page.getByRole('row', { name: /leaver/ }).getByRole('button', { name: /Delete/ }).click();
+  await page
+    .getByRole('row', { name: /leaver/ })
+    .getByRole('button', { name: /Delete/ })
+    .click();
   await dialog().getByRole('textbox').fill('leaver');
   await dialog().getByRole('button', { name: 'Delete' }).click();
   await page.getByRole('row', { name: /Downloaded root certificate.*leaver/ }).waitFor();

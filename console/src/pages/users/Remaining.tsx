@@ -46,7 +46,8 @@ export function Remaining({ deleted }: { deleted: Deleted }) {
               { title: t('nav.region'), shown: hasRegions, cell: (row) => row.Region },
               {
                 title: t('column.instance'),
-                cell: (row) => (row.InstanceId ? <InstanceName id={row.InstanceId} name={names.get(row.InstanceId)} /> : '–'),
+                cell: (row) =>
+                  row.InstanceId ? <InstanceName id={row.InstanceId} name={names.get(row.InstanceId)} /> : '–',
               },
               { title: t('remaining.name'), className: 'mono wrap', cell: (row) => row.Name },
               { title: t('remaining.grantee'), cell: (row) => row.Grantee || '–' },

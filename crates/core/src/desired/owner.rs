@@ -14,6 +14,7 @@ use crate::{
 
 /// The `EtcdInstance` that created an instance or took it over.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent stored facts")]
 pub struct Owner {
     /// `namespace/name`. The name is empty until a resource takes an assigned instance over.
     pub name: String,
