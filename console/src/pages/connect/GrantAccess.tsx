@@ -51,7 +51,7 @@ export function GrantAccess({ id, onIssued, onClose }: Props) {
     onIssued({
       credential: Credential as EtcdCredential,
       otherRoles: Roles.filter((role) => role !== name),
-      task: choices.EnableAuth ? task : undefined,
+      task: choices['EnableAuth'] ? task : undefined,
     })
   })
 
