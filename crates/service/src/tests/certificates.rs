@@ -93,7 +93,7 @@ async fn its_key_is_in_the_answer_and_nowhere_in_the_store() {
 }
 
 #[tokio::test]
-async fn it_is_valid_until_it_ends_and_is_forgotten_with_the_next_one_after_that() {
+async fn expired_certificate_is_forgotten_once_it_is_replaced() {
     let bench = Bench::new().await;
     let (id, _) = certified(&bench).await;
     issued(&bench, &id, Some("app")).await;
@@ -105,7 +105,7 @@ async fn it_is_valid_until_it_ends_and_is_forgotten_with_the_next_one_after_that
     bench.ask_as::<IssueEtcdCertificate>(&later(32), wanted(&id, Some("app"), 30)).await.unwrap();
     bench.ask_as::<IssueEtcdCertificate>(&later(33), wanted(&id, Some("last"), 1)).await.unwrap();
     let names: Vec<_> = listed(&bench, &later(33), &id).await.into_iter().map(|one| one.common_name).collect();
-    assert_eq!(names, ["last", "app"]);
+    assert_eq!(names, ["last", "app", "next"], "a user's last one makes the next a renewal");
 }
 
 #[tokio::test]
