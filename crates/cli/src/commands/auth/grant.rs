@@ -163,7 +163,11 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     let other_roles: Vec<&str> = granted.roles.iter().filter(|role| *role != name).map(String::as_str).collect();
     match &granted.expires_at {
         Some(expires_at) => {
-            inform!(ui, "The role {name} allows: {allowed}. The certificate expires at {}.", ui.format_time(expires_at))
+            inform!(
+                ui,
+                "The role {name} allows: {allowed}. The certificate expires at {}.",
+                ui.format_time(expires_at)
+            );
         }
         None if granted.created => {
             inform!(ui, "The role {name} allows: {allowed}. The file `password` has the user's password.");
