@@ -1,6 +1,7 @@
 // Giving access in the console: to an application, to the keys of an attached cluster, and to a moment as a snapshot.
 
 const assert = require('node:assert/strict');
+const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
 const { api, button, createArchived, write } = require('./archived.js');
@@ -70,7 +71,8 @@ chapter("a new policy does not give root's certificate, and one that does says s
 chapter('a deleted user is listed with the root certificate that it downloaded', async ({ page, id }) => {
   const { SecretId, SecretKey } = JSON.parse(cetcd('api', 'call', 'AddUser', '--json', '{"Name":"leaver","UseApi":1}'));
   cetcd('access', 'policy', 'attach', 'wide', 'leaver');
-  shell(`TENCENTCLOUD_SECRET_ID=${SecretId} TENCENTCLOUD_SECRET_KEY=${SecretKey} cetcd credentials ${id} >/dev/null`);
+  const env = { ...process.env, CETCD_ENDPOINT: ORIGIN, TENCENTCLOUD_SECRET_ID: SecretId, TENCENTCLOUD_SECRET_KEY: SecretKey };
+  execFileSync(process.env.CETCD_BIN, ['credentials', id], { env, stdio: 'pipe' });
   await go('/users');
   await page
     .getByRole('row', { name: /leaver/ })

@@ -58,6 +58,7 @@ def test_certificate_of_a_deleted_user_never_works_again(server, version):
     until("the kept certificate works", lambda: can_read(server, version, "second"))
 
 
+@pytest.mark.variant
 def test_password_of_a_deleted_user_never_works_again(server, version):
     known = {"CETCD_ROOT_PASSWORD": "secret"}
     cetcd(server, "create", "shop", "--size=1", f"--version={version}", "--client-auth=password", **known)
@@ -121,6 +122,7 @@ def test_grant_needs_the_permissions_of_the_actions_that_it_replaces(server, ver
     assert [(one["Created"], one["Roles"], len(one["Permissions"])) for one in answers] == [(True, ["app"], 1), (False, ["app"], 1)]
 
 
+@pytest.mark.variant
 def test_job_imports_and_undoes_without_roots_certificate(server, version):
     instance = cetcd(server, "create", "config", "--size", "1", "--version", version, "--archive").strip()
     cetcd(server, "kv", "put", "config", "/app/mode", "slow")

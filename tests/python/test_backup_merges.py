@@ -32,6 +32,8 @@ def site(version: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sit
         with Client(etcd["Endpoint"], certificates) as client:
             for number in range(18):
                 client.put(f"large/{number}", os.urandom(500_000).hex(), timeout=60)
+        # Free pages may have old copies of the values, which would enlarge the snapshots.
+        cetcd(server, "defrag", "orders")
         yield Site(server, bucket)
 
 

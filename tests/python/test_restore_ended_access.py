@@ -72,7 +72,7 @@ def test_restore_after_a_rollback_takes_access_away_again(own_server, version, t
     (role,) = (one for one in cetcd(server, "auth", "role", "list", "shop", "-o", "json") if one["Name"] == "app")
     assert [(one["Type"], one["Key"]) for one in role["Permissions"]] == [("read", "/app/public/")]
 
-    assert "authentication failed" in cetcd(server, "ctl", "shop", "--", "--user=namesake:first", "get", "/ops/k", code=1)
+    assert "authentication failed" in cetcd(server, "ctl", "shop", "--", "--user=namesake:first", "get", "/ops/k", code=2)
 
     assert "deleted again by the restore: user contractor." in preview
     assert "limited again by the restore: user app, role app." in preview

@@ -66,9 +66,9 @@ def test_version_notice_is_quiet_and_advises_only_possible_upgrades(tmp_path):
         assert notice_of(server, "new") == ""
         cetcd(server, "create", "old", "--size", "1", "--version", "v3.5.16")
         notice = notice_of(server, "old")
-        assert "serious bug that is fixed in v3.5.33" in notice and "cetcd upgrade" not in notice
-        assert "`cetcd versions add v3.5.37`" in notice
+        assert "serious bug that is fixed in v3.5.33" in notice
+        assert "`cetcd versions add v3.5.37` on the server, and then `cetcd upgrade old v3.5.37`" in notice
 
         (tmp_path / "v3.5.37").symlink_to(VERSIONS / installed("v3.5.30"))
-        command = until("the upgrade is advised", lambda: re.search(r"`cetcd (upgrade old v3.5.37)`", notice_of(server, "old")))
+        command = until("the upgrade is advised", lambda: re.search(r"(?<!then )`cetcd (upgrade old v3.5.37)`", notice_of(server, "old")))
         cetcd(server, *command[1].split(), "--dry-run")

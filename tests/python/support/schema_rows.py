@@ -90,6 +90,7 @@ SPECIAL = [
     {"storageClass": "disk"},
     {"serviceAnnotations": {}},
     {"tls.enabled": False},
+    {"users": []},
     IMMUTABLE,
     *({"bootstrap": one} for one in BOOTSTRAPS),
     *({"restore": one} for one in RESTORES),
