@@ -148,6 +148,8 @@ impl Installation {
             instance_id: self.id.to_string(),
             common_name,
             days,
+            enable_auth_later: Some(true),
+            accept_bypass: Some(true),
             ..Default::default()
         };
         let response = block_on(self.client.call::<api::IssueEtcdCertificate>(request))?;
