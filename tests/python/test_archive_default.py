@@ -89,7 +89,7 @@ def test_archive_stays_off_in_a_bucket_that_denies_deletion(version):
 @pytest.mark.variant
 def test_archive_that_was_left_off_says_when_the_cause_has_gone(version):
     with server_with_mount("1g", settings=SETTINGS) as (server, disk):
-        leave_free(disk, 280 * MB)
+        leave_free(disk, 190 * MB)
         create(server, version, "shop")
         assert "nearly full" in output_of(server, "archive", "status", "shop")
 
