@@ -158,12 +158,17 @@ def test_deleting_a_user_lists_the_root_certificate_that_it_downloaded(server, v
 
 
 @pytest.mark.variant
-def test_bypass_is_reported_if_etcdctl_turned_authentication_on_and_checks_stay_out_of_the_log(server):
-    instance = create(server, installed("v3.5.16"), "by-hand")
+def test_bypass_is_reported_if_etcdctl_turned_authentication_on(server):
+    create(server, installed("v3.5.16"), "by-hand")
     for words in ("user add root:secret", "role add root", "user grant-role root root", "auth enable"):
         cetcd(server, "ctl", "by-hand", "--", *words.split())
     until("the bypass is reported", lambda: "permission bypass" in output_of(server, "status", "by-hand"), 60, 1)
 
+
+@pytest.mark.variant
+def test_checks_for_authentication_stay_out_of_the_log(server, version):
+    instance = create(server, version, "quiet")
+    cetcd(server, "auth", "enable", "quiet", CETCD_ROOT_PASSWORD="secret")
     (log,) = (server.data_dir / "runtime/members").glob(f"{instance}*/**/etcd.log")
-    assert "cetcd-asks-whether-auth-is-on" in log.read_text()
-    assert "cetcd-asks-whether-auth-is-on" not in cetcd(server, "logs", "by-hand")
+    until("a check is logged", lambda: "cetcd-asks-whether-auth-is-on" in log.read_text(), 60)
+    assert "cetcd-asks-whether-auth-is-on" not in cetcd(server, "logs", "quiet")
