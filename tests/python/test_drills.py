@@ -20,6 +20,7 @@ FAULTS = {
     "rolled_back_data": "hosted 1: write back-up delete-keys back-up roll-back lose-host",
     "accepted_loss": "hosted 1: write back-up image write back-up accept-loss lose-host",
     "detached_after_a_wipe": "attached 1: write back-up wipe-source:detached",
+    "wipe_with_writes_past_the_backup": "attached 1 s3: cli:killed lease lease end-lease all-clear write wipe-source",
     "abandoned_host": "hosted 1: write back-up old-host-returns",
     "archive_ahead_of_a_migration": "migrating 3 archive: write image write lose-source:outdated",
     "site_lost_during_a_migration": "migrating 1: write back-up lose-site",

@@ -129,7 +129,10 @@ fn copy_lost_writes(fall: &Fall, situation: &Situation<'_>) -> Option<RestoreSte
     if outlook.before_fall.is_some_and(|revision| outlook.has_archive || fall.has_lost_writes_at(revision)) {
         return Some(restore_newest(situation));
     }
-    restore_snapshot(fall, situation)
+
+    // A wiped cluster shares no history with its backups, so a lower revision does not show that it has their keys.
+    // A copy replaces nothing.
+    restore_snapshot(fall, situation).or_else(|| outlook.before_fall.map(|_| restore_newest(situation)))
 }
 
 /// The step that restores the last good snapshot from before the rollback, if that snapshot is still usable.

@@ -304,6 +304,19 @@ fn next_step_restores_lost_writes_if_a_backup_has_them() {
 }
 
 #[test]
+fn backup_of_a_wiped_cluster_is_offered_after_clients_wrote_past_its_revision() {
+    let mut wiped = Sample::attached().with_fall();
+    wiped.status.history.fall = serde_json::from_value(json!({ "from": 51, "to": 5 })).expect("a fall");
+    let step = |before_fall| {
+        let outlook = RestoreOutlook { before_fall, ..RestoreOutlook::default() };
+        wiped.situation(&["daily"], outlook).next_step()
+    };
+
+    assert!(matches!(step(Some(4)), Some(NextStep::CopyLostWrites(copy)) if copy.data == RestoreData::LATEST));
+    assert_eq!(step(None), None);
+}
+
+#[test]
 fn restore_after_the_loss_of_all_members_is_the_step_for_an_earlier_rollback_too() {
     let lost = sample("DataLost").expect("a sample");
     let advice = lost.situation(&["daily"], RestoreOutlook::default()).advice().expect("a cause");
