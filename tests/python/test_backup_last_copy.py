@@ -53,10 +53,14 @@ def test_deletion_on_a_full_disk_keeps_every_write(version):
     with server_with_mount("1g", settings=NO_RATE_LIMIT) as (server, disk):
         instance = create(server, version, "shop")
         cetcd(server, "snapshot", "create", instance, "earlier")
+        # A very small snapshot may use the disk's reserve.
+        for number in range(4):
+            cetcd(server, "kv", "put", instance, f"large/{number}", stdin=os.urandom(MB // 2).hex())
         leave_free(disk, 60 * MB)
         for number in range(20):
             cetcd(server, "kv", "put", instance, f"late/{number}", "v")
         printed = output_of(server, "delete", instance)
+        assert "quarantined" in printed
 
         leave_free(disk, 800 * MB)
         cetcd(server, *re.search(r"cetcd (restore .* --new) NAME", printed)[1].split(), "again")
@@ -106,7 +110,8 @@ def test_member_without_its_database_is_not_preferred_to_the_archive(own_server,
 
     command = until("the status advises a way out", advice, 120, 1)[1].split()
     assert "earlier" not in command
-    cetcd(server, *command, *["--yes"] * (command[0] == "recover"))
+    assert "--at latest" in cetcd(server, "recover", "shop", code=1)
+    cetcd(server, *command)
     assert cetcd(server, "kv", "get", "shop", "counter") == "10199"
 
 

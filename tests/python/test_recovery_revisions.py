@@ -6,6 +6,7 @@ import pytest
 from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.disk import leave_free, server_with_mount
 from support.etcd import Client, WatchCancelled
 from support.life import quiet
 from support.members import client_url, made, member_processes, problems, wipe
@@ -49,6 +50,23 @@ def test_watch_from_before_a_recovery_gets_a_compaction_error(own_server, versio
             next(client.watch("/watched/", seen + 1, []))
     assert "The revision jumped to" in said and "must restart" not in said, said
     until("the instance is healthy", lambda: not problems(Sdk(server), instance), 60)
+
+
+@pytest.mark.variant
+def test_revision_jumps_on_a_small_disk(version, tmp_path):
+    with server_with_mount("2g", settings=NO_RATE_LIMIT) as (server, disk):
+        instance, etcd, certificates = made(server, version, tmp_path)
+        quiet(Sdk(server), instance)
+        seen = lose_quorum(server, instance, certificates)
+        leave_free(disk, 190 << 20)
+
+        cetcd(server, "recover", instance, "--yes", "--no-wait")
+        with Client(etcd["Endpoint"], certificates, connect_ms=5000) as client:
+            until("the endpoint opens", client.answers, 90)
+            assert client.put("/watched/new", "new") > seen
+
+        leave_free(disk, 1 << 30)
+        until("the new members have joined", lambda: not problems(Sdk(server), instance), 120)
 
 
 @pytest.mark.variant

@@ -160,7 +160,8 @@ class Crossings:
         else:
             if "hibernate" in succeeded and self._site.ask("DescribeEtcdHealth", InstanceId=owner.id)["Hibernation"]:
                 self._changes.wake()
-            if "finish" in succeeded:
+            # A restore takes over the task of a finish that has removed the source, and the migration still completes.
+            if owner.kind == "migrating" and self._site.ask("DescribeEtcdMigration", InstanceId=owner.id)["State"] == "finished":
                 owner.use_hosted(owner.id)
         owner.follower.settle()
         if "rotate" in succeeded and "delete" not in succeeded:
