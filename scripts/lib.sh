@@ -6,7 +6,7 @@
 root=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd -P)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/cetcd
 # The commit of the last release, which the tests upgrade from and go back to.
-last_release=b9bbc185
+last_release=2edcf47b
 
 # Colours only for a person: a terminal, no NO_COLOR, no CI.
 if [ -t 1 ] && [ -z "${NO_COLOR:-}" ] && [ "${CI:-}" != true ] && [ "${TERM:-dumb}" != dumb ]; then

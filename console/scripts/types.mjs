@@ -79,12 +79,14 @@ function services(schemas) {
   const lines = others.flatMap((schema) =>
     Object.keys(schema['x-actions']).sort().map((name) => `  ${name}: '${schema['x-service']}',\n`),
   )
+  const limits = Object.entries(first['x-limits']).map(([name, limit]) => `  ${name}: ${limit},\n`)
   const actions = schemas.flatMap((schema) => Object.entries(schema['x-actions']))
   const changes = actions.filter(([, action]) => action['x-changes']).map(([name]) => `  '${name}',\n`).sort()
   return [
     HEAD,
     `/** The version of each service. */\nexport const VERSIONS = {\n${versions.join('')}} as const\n`,
     'export type Service = keyof typeof VERSIONS\n',
+    `/** The limits of one request. */\nexport const LIMITS = {\n${limits.join('')}} as const\n`,
     `/** The service of an action, where it is not ${first['x-service']}. */\nexport const SERVICE_OF: Record<string, Service | undefined> = {\n${lines.join('')}}\n`,
     `/** The actions that change something. */\nexport const CHANGES: ReadonlySet<string> = new Set([\n${changes.join('')}])\n`,
   ].join('\n')

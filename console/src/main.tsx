@@ -20,8 +20,8 @@ announce()
 preventAccidents()
 
 function shouldRetry(failures: number, error: unknown): boolean {
-  // The API would repeat any other refusal.
-  if (error instanceof ApiError) return error.code === 'RequestLimitExceeded' && failures < 3
+  // The API would repeat its refusal, and the client has waited out the rate limit.
+  if (error instanceof ApiError) return false
   // After a timeout the user has waited long enough, and the server may still be working on the request.
   if (error instanceof NetworkError && error.isTimeout) return false
   return failures < 1

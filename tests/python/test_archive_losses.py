@@ -155,7 +155,7 @@ def test_status_and_the_prompt_of_delete_name_the_newest_data(own_server, versio
     archive.wait(own_server, subject.id, "the archive has stopped", lambda found: found["State"] == "disabled")
     subject.ctl("put", "key", "not archived")
     prompt = on_screen(own_server, "delete", subject.id, "--no-final-snapshot", columns=500, answers=[""], code=1).text
-    assert f"the archive at revision {revision}" in prompt and "lacks any later writes" in prompt
+    assert f"the archive at revision {revision}" in prompt and "lack any later writes" in prompt
 
 
 def test_missing_patch_version_is_named_before_a_restore(tmp_path):

@@ -186,7 +186,7 @@ def test_undo_and_history_point_out_a_forgotten_prefix_or_at_sign(server):
 def test_messages_use_the_users_terms(server, orders):
     cetcd(server, "protect", "orders")
     refusal = cetcd(server, "delete", "orders", code=3)
-    assert "`orders` is protected" in refusal and "`cetcd protect orders --off`" in refusal
+    assert f"`{orders}` is protected" in refusal and "`cetcd protect orders --off`" in refusal
     assert f"`cetcd protect {orders} --off`" in cetcd(server, "delete", orders, code=3)
     cetcd(server, "protect", "orders", "--off")
     refusal = cetcd(server, "auth", "user", "set", "orders", "app", "--role", "none", code=4)

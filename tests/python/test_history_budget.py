@@ -150,7 +150,6 @@ def test_stored_instance_keeps_its_history_and_a_new_one_gets_the_budget(server,
     # The store as releases before 0.5.0 wrote it.
     server.stop()
     with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db")) as store, store:
-        assert store.execute("DELETE FROM entries WHERE key = '/defaults'").rowcount == 1
         key, text = store.execute("SELECT key, value FROM entries WHERE key = ?", [f"/instances/{shop.id}"]).fetchone()
         record = json.loads(text)
         del record["spec"]["kept_history"]

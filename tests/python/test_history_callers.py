@@ -1,9 +1,7 @@
 """History and the audit log name the person who changed keys through cetcd."""
 
 import base64
-import contextlib
 import json
-import sqlite3
 import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -232,21 +230,6 @@ def test_attached_cluster_needs_consent_and_then_names_the_person(server, versio
         cetcd(server, "kv", "put", "theirs", "/a", "1", **alice)
         (change,) = history(server, "theirs", "/a")["Changes"]
         assert change["Time"] and change["Caller"] == "alice"
-
-
-@pytest.mark.variant
-def test_store_of_an_old_release_gets_the_default_access_to_keys(version, tmp_path):
-    with Server(dict(NO_RATE_LIMIT)) as server:
-        instance, _, _ = made(server.start(), version, tmp_path, 1)
-        alice = person(server, "alice")
-        server.stop()
-        with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db")) as store, store:
-            assert store.execute("DELETE FROM entries WHERE key = '/defaults'").rowcount == 1
-        server.start()
-
-        assert DIRECT not in output_of(server, "kv", "put", instance, "/k", "v", **alice)
-        cetcd(server, "undo", instance, "/k", "--to", "1", **alice)
-        assert callers(server, instance, "/k") == ["alice", "alice"]
 
 
 @pytest.mark.variant

@@ -456,6 +456,7 @@ export interface DeleteEtcdInstanceRequest {
   DiscardData?: boolean | null
   SkipBackup?: boolean | null
   FinalSnapshotName?: string | null
+  OverrideProtection?: boolean | null
   DryRun?: boolean | null
 }
 

@@ -3,6 +3,7 @@
 import { language } from '../i18n'
 import { currentSession, signOut } from '../session'
 import { BASE } from './base'
+import { pause } from './repeat'
 import { type Fields, fetchReply, isObject, NetworkError, type Reply, rethrowAs } from './reply'
 import { CHANGES, SERVICE_OF, VERSIONS } from './services.gen'
 import { sign, type Signature } from './sign'
@@ -10,6 +11,8 @@ import { timeoutOf } from './timeouts'
 import type { Actions, EtcdTextSpan } from './types'
 
 const CONTENT_TYPE = 'application/json'
+/** How many times a request is repeated, a second apart, while the rate limit refuses it. */
+const RATE_LIMIT_RETRIES = 10
 
 export type ActionName = keyof Actions
 export type RequestOf<A extends ActionName> = Actions[A]['request']
@@ -51,6 +54,11 @@ export class ApiError extends Error {
   /** Whether the refusal is about this parameter, or suggests it. */
   hasParameter(path: string): boolean {
     return this.spans.some(({ Kind, Value }) => Kind === 'parameter' && Value === path)
+  }
+
+  /** What the request of a dry run would do. */
+  get outcome(): string | undefined {
+    return this.spans.find(({ Kind }) => Kind === 'outcome')?.Value
   }
 
   get isGone(): boolean {
@@ -154,12 +162,25 @@ export async function callNamed(
   const session = currentSession()
   if (!session) throw new ApiError('AuthFailure.SecretIdNotFound', 'You are not signed in.', '')
   try {
-    return await callAs(session, action, request, signal)
+    return await patiently(() => callAs(session, action, request, signal))
   } catch (error) {
     // A late refusal of an earlier session must not end the current one.
     const isCurrent = currentSession()?.secretId === session.secretId
     if (isCurrent && error instanceof ApiError && error.isSignedOut) signOut('refused')
     throw error
+  }
+}
+
+/** Repeats a call that the rate limit refused, and that therefore has changed nothing. */
+async function patiently<T>(attempt: () => Promise<T>): Promise<T> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await attempt()
+    } catch (error) {
+      const isLimited = error instanceof ApiError && error.code.startsWith('RequestLimitExceeded')
+      if (!isLimited || retries === RATE_LIMIT_RETRIES) throw error
+      await pause()
+    }
   }
 }
 

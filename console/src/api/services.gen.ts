@@ -9,6 +9,14 @@ export const VERSIONS = {
 
 export type Service = keyof typeof VERSIONS
 
+/** The limits of one request. */
+export const LIMITS = {
+  KeyBytes: 3072,
+  ValueBytes: 65536,
+  ImportKeys: 2000,
+  UndoChanges: 100,
+} as const
+
 /** The service of an action, where it is not cetcd. */
 export const SERVICE_OF: Record<string, Service | undefined> = {
   AddUser: 'cam',

@@ -1,4 +1,6 @@
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import { ApiError, call, type RequestOf } from '../api/client'
 import { useChange } from '../api/queries'
 import type { Etcd } from '../api/types'
 import { useT } from '../i18n'
@@ -8,12 +10,29 @@ import { Checkbox } from '../ui/td'
 import { LastBackup } from './backups/NewestData'
 import { isExternal } from './external/external'
 import { useOpenMigration } from './external/useMigration'
-import { useBackups } from './snapshots/backups'
 
 interface Props {
   instance: Etcd
   onClose: () => void
   onDeleted?: () => void
+}
+
+type Deletion = RequestOf<'DeleteEtcdInstance'>
+
+/** What the server would keep after this deletion, or null if it would refuse it. */
+async function askWhatIsKept(request: Deletion): Promise<string | null> {
+  try {
+    await call('DeleteEtcdInstance', { ...request, DryRun: true })
+  } catch (error) {
+    if (error instanceof ApiError) return error.outcome ?? null
+    throw error
+  }
+  return null
+}
+
+function useKept(request: Deletion, enabled: boolean) {
+  const { data, isPending } = useQuery({ queryKey: ['kept', request], queryFn: () => askWhatIsKept(request), enabled, gcTime: 0 })
+  return { outcome: data, isPending: enabled && isPending }
 }
 
 /** Deletes an instance; one that is protected is said to be, before anything is typed. */
@@ -23,9 +42,11 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   const id = instance.InstanceId
   const isFinishing = useOpenMigration(instance) === 'finishing'
   const [discards, setDiscards] = useState(false)
-  const backups = useBackups(id)
-  const losesBackups = backups.data?.deletedWithInstance
   const [wantsFinal, setWantsFinal] = useState(true)
+  const request = { InstanceId: id, ...(discards && { DiscardData: true }) }
+  const kept = useKept(request, !instance.DeletionProtection)
+  const keptIfSkipped = useKept({ ...request, SkipBackup: true }, !wantsFinal)
+  const losesBackups = kept.outcome === 'keeps-nothing'
   if (instance.DeletionProtection) {
     return (
       <Confirm
@@ -39,12 +60,12 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
     )
   }
   const detaches = isExternal(instance)
-  const offersFinal = !detaches && !losesBackups && !isFinishing
+  const offersFinal = kept.outcome === 'keeps-everything'
   const remove = async () => {
     const givesUp = offersFinal && !wantsFinal
     // DiscardData would also lift the guard of a migration that this page does not know of yet.
-    const skips = instance.Status === 'hibernated' ? { DiscardData: true } : { SkipBackup: true }
-    await change('DeleteEtcdInstance', { InstanceId: id, ...(givesUp && skips), ...(discards && { DiscardData: true }) })
+    const skips = keptIfSkipped.outcome === 'keeps-everything' ? { DiscardData: true } : { SkipBackup: true }
+    await change('DeleteEtcdInstance', { ...request, ...(givesUp && skips) })
     onDeleted?.()
   }
   return (
@@ -54,7 +75,7 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       action={t(detaches ? 'external.detach' : 'delete.confirm')}
       danger
       onClose={onClose}
-      disabled={backups.isPending}
+      disabled={kept.isPending || keptIfSkipped.isPending}
       onConfirm={remove}
     >
       <Alert theme="warning" message={detaches ? t('external.detachHint') : t('delete.lost', { name: instance.Name, id, members: instance.Members?.length ?? 0 })} />

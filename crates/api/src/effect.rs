@@ -100,6 +100,8 @@ effects! {
         blocked by [DeleteEtcdSnapshot];
     DELETES_ALL_BACKUPS: "deletes the snapshots and the WAL archive", "会删除快照和 WAL 归档",
         blocked by [DeleteEtcdSnapshot, DeleteEtcdArchive];
+    OVERRIDES_PROTECTION: "deletes an instance that is protected from deletion", "会删除已开启删除保护的实例",
+        needs [DisableEtcdInstanceDeletionProtection];
     SCHEDULES_EXPIRY: "makes the instance expire on a server that deletes expired instances", "会使实例到期，而此服务器会删除到期的实例",
         needs [DeleteEtcdInstance];
     SHORTENS_HISTORY: "makes automatic compaction keep less history", "会减少自动压缩保留的历史版本",

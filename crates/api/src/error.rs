@@ -39,6 +39,8 @@ pub struct Error {
     text: Text,
     /// The suggested next steps, each in English and in Chinese.
     steps: Vec<Text<EtcdNextStep>>,
+    /// The name of what a dry run's request would do. The text's last line describes it.
+    outcome: Option<&'static str>,
 }
 
 /// Prepares a caller's text for an error message, by shortening it and removing control characters.
@@ -65,7 +67,7 @@ fn flag_in_parentheses(text: &str, start: usize, language: Language) -> Option<E
 impl Error {
     /// An error with a text of its own. [`refusal!`](crate::refusal) formats one.
     pub fn new(code: Code, text: impl Into<Text>) -> Self {
-        Self { code, text: text.into(), steps: Vec::new() }
+        Self { code, text: text.into(), steps: Vec::new(), outcome: None }
     }
 
     /// An error with the code's general text.
@@ -113,6 +115,13 @@ impl Error {
         Self { text: self.text.followed_by(more), ..self }
     }
 
+    /// The result of a dry run that says, on a line of its own, what the request would do.
+    pub fn dry_run_with_outcome(name: &'static str, sentences: &Text) -> Self {
+        let passed = Self::from_code(Code::DryRunOperation);
+        let text = text!([first = passed.text, sentences], "{first}\n{sentences}", "{first}\n{sentences}");
+        Self { text, outcome: Some(name), ..passed }
+    }
+
     /// The steps that the text suggests.
     pub fn next_steps(&self, language: Language) -> impl Iterator<Item = &EtcdNextStep> {
         self.steps.iter().map(move |step| language.select(step.as_ref()))
@@ -123,7 +132,9 @@ impl Error {
         let text = self.message(language);
         let backticks: Vec<usize> = text.match_indices('`').map(|(at, _)| at).collect();
 
-        let mut spans = Vec::new();
+        let last_line = text.rfind('\n').map_or(0, |at| at + 1)..text.len();
+        let mut spans =
+            Vec::from_iter(self.outcome.map(|name| EtcdTextSpan::new(EtcdTextSpan::OUTCOME, text, last_line, name)));
         for pair in backticks.as_chunks::<2>().0 {
             let (open, close) = (pair[0], pair[1]);
             let code = &text[open + 1..close];

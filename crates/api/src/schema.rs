@@ -2,7 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::{ActionInfo, Class, Code, DeclaredEffect, FieldInfo, Language, Product, REGIONS, StructInfo, WireType};
+use crate::{
+    ActionInfo, Class, Code, DeclaredEffect, FieldInfo, Language, Product, REGIONS, StructInfo, WireType, limits,
+};
 
 /// The document of a service: requests, responses and structures under `$defs`, actions under `x-actions`.
 ///
@@ -35,6 +37,12 @@ pub fn schema(product: Product) -> Value {
         "x-service": service,
         "x-version": version,
         "x-regions": REGIONS,
+        "x-limits": {
+            "KeyBytes": limits::MAX_KEY_BYTES,
+            "ValueBytes": limits::MAX_VALUE_BYTES,
+            "ImportKeys": limits::MAX_IMPORT_KEYS,
+            "UndoChanges": limits::MAX_UNDO_CHANGES,
+        },
         "x-actions": actions,
         "x-error-codes": codes,
         "$defs": definitions,

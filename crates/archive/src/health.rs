@@ -13,6 +13,7 @@ use cetcd_core::{
         reason::{Fact, Reason},
     },
 };
+use cetcd_rules::cluster::planned::PlannedOutages;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -191,13 +192,13 @@ impl ArchiveRecord {
     /// segments wait for upload.
     fn is_lag_from_planned_stop(&self, status: &Status, lag_seconds: i64, now: Timestamp) -> bool {
         let Some(quorum) = status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum) else { return false };
-        let lasted = now.duration_since(quorum.since).as_secs();
-        let is_explained = if quorum.holds {
-            let has_just_returned = lasted <= MAX_LAG_WITH_ERROR_SECONDS && lag_seconds <= MAX_PLANNED_LAG_SECONDS;
-            has_just_returned || is_lag_from_new_defragmentation(status, lag_seconds, now)
-        } else {
-            quorum.is_planned() && lag_seconds <= lasted + MAX_LAG_SECONDS
-        };
+        let seconds_since = |time: Timestamp| now.duration_since(time).as_secs();
+        let has_just_returned = quorum.holds
+            && seconds_since(quorum.since) <= MAX_LAG_WITH_ERROR_SECONDS
+            && lag_seconds <= MAX_PLANNED_LAG_SECONDS;
+        let began_with_outage = |since| lag_seconds <= seconds_since(since) + MAX_LAG_SECONDS;
+
+        let is_explained = has_just_returned || status.planned_outage_since(now).is_some_and(began_with_outage);
         is_explained && !self.is_watched() && self.shipped.spool_bytes == 0
     }
 
@@ -269,13 +270,6 @@ impl ArchiveRecord {
         let reason: Reason = facts.into_iter().collect();
         Finding::new(holds, reason).since(since).with_severity((is_notice && !holds).then_some(Severity::Info))
     }
-}
-
-/// Whether the only member is being defragmented. The archiver notices that before the controller reports the outage.
-fn is_lag_from_new_defragmentation(status: &Status, lag_seconds: i64, now: Timestamp) -> bool {
-    let Some(running) = status.defragmenting.filter(|_| status.members.len() == 1) else { return false };
-    let lasted = now.duration_since(running.since).as_secs();
-    lasted <= MAX_LAG_SECONDS && lag_seconds <= lasted + MAX_LAG_SECONDS
 }
 
 #[cfg(test)]

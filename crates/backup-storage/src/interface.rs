@@ -22,9 +22,7 @@ use jiff::Timestamp;
 #[async_trait]
 pub trait Backups: Send + Sync + 'static {
     /// Whether the service may be a clone of another that is still running, or has not found that out yet.
-    fn is_possible_clone(&self) -> bool {
-        false
-    }
+    fn is_possible_clone(&self) -> bool;
 
     /// Streams the snapshot `snapshot.object` from the member `from` into storage, and returns its contents.
     ///

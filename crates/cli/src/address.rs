@@ -9,10 +9,10 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 pub use cetcd_core::base::url::{host, is_loopback};
+use cetcd_text::{CommandLine, command};
 
 use super::{
     client::{Client, Error},
-    context::non_empty_env_var,
     output::{Ui, inform},
 };
 
@@ -53,15 +53,6 @@ fn public_address_state(client: &Client, id: &str) -> Result<Option<Reply<Descri
 /// Whether the API is served by this machine. An SSH tunnel looks the same, which is why `--address` exists.
 pub fn is_on_server(client: &Client) -> bool {
     resolve(client.endpoint()).into_iter().any(is_local_ip)
-}
-
-/// The start of a suggested command. A user who needed sudo for this command needs it for the next one.
-pub fn command_prefix() -> &'static str {
-    if non_empty_env_var("SUDO_USER").is_some() && rustix::process::geteuid().is_root() {
-        "sudo cetcd"
-    } else {
-        "cetcd"
-    }
 }
 
 impl Addresses {
@@ -106,7 +97,7 @@ impl Addresses {
 
     /// The address to connect to now. Warns if this machine cannot reach it.
     pub fn for_connecting(&self, ui: &Ui, choice: Option<Choice>) -> Result<String> {
-        let id = &self.id;
+        let id = ui.name_of(&self.id);
         let endpoint = match choice {
             Some(Choice::Public) => {
                 return self.public.clone().with_context(|| {
@@ -116,8 +107,9 @@ impl Addresses {
             Some(Choice::Private) => self.private.as_deref(),
             None => self.reachable(),
         };
-        let endpoint =
-            endpoint.with_context(|| format!("{id} has no endpoint yet. Check its status with `cetcd get {id}`"))?;
+        let endpoint = endpoint.with_context(|| {
+            format!("{id} has no endpoint yet. Check its status with `{}`", command!("get", self.id))
+        })?;
         if choice.is_none() && self.is_unreachable(endpoint) {
             inform!(
                 ui,
@@ -134,7 +126,7 @@ impl Addresses {
         anyhow::ensure!(
             choice.is_some() || !self.reachable().is_some_and(|endpoint| self.is_unreachable(endpoint)),
             "{} is reachable only from the server itself. To connect from this machine, run `{}`",
-            self.id,
+            ui.name_of(&self.id),
             self.command_to_open()
         );
         self.for_connecting(ui, choice)
@@ -165,26 +157,25 @@ impl Addresses {
     }
 
     /// The last lines of `create`: the endpoint, who can reach it, and the next command.
-    pub fn creation_summary(&self) -> String {
-        let (id, program, summary) = (&self.id, command_prefix(), self.summary());
+    pub fn creation_summary(&self, ui: &Ui) -> String {
+        let (id, summary) = (&self.id, self.summary());
         if self.public.is_some() || !self.private.as_deref().is_some_and(is_loopback) {
-            return format!("{summary}\nNext: {program} credentials {id} --write tls");
+            return format!("{summary}\nNext: {}", ui.command(command!("credentials", id; "--write" = "tls")));
         }
 
-        let open = self.command_to_open();
+        let open = ui.command(self.command_to_open());
         let example = "replace CIDR with the clients' network, such as 10.0.0.0/8";
         if self.is_on_server {
-            format!(
-                "{summary}\nTo open it to other machines: {open}\n  ({example})\nNext: {program} kv put {id} hello world"
-            )
+            let put = ui.command(command!("kv put", id, "hello", "world"));
+            format!("{summary}\nTo open it to other machines: {open}\n  ({example})\nNext: {put}")
         } else {
             format!("{summary}\nNext: {open}\n  ({example})")
         }
     }
 
     /// The command that opens the public address.
-    pub fn command_to_open(&self) -> String {
-        format!("{} internet enable {} --allow CIDR", command_prefix(), self.id)
+    pub fn command_to_open(&self) -> CommandLine {
+        command!("internet enable", self.id; "--allow" = "CIDR")
     }
 
     fn is_unreachable(&self, endpoint: &str) -> bool {
@@ -282,7 +273,7 @@ mod tests {
             (None, false, "cetcd internet enable etcd-a"),
             (Some("10.0.0.0/8"), false, "cetcd credentials etcd-a"),
         ] {
-            let text = addresses(PRIVATE, allowed, is_on_server).creation_summary();
+            let text = addresses(PRIVATE, allowed, is_on_server).creation_summary(&Ui::default());
             assert!(text.split_once("Next: ").unwrap().1.contains(next), "{text}");
         }
     }
@@ -290,8 +281,8 @@ mod tests {
     #[test]
     fn creation_reports_an_address_that_cetcd_chose() {
         let configured = addresses(PRIVATE, Some("10.0.0.0/8"), true);
-        assert!(!configured.creation_summary().contains(DETECTED_ADDRESS_NOTE));
+        assert!(!configured.creation_summary(&Ui::default()).contains(DETECTED_ADDRESS_NOTE));
         let detected = Addresses { is_detected: true, ..configured };
-        assert_eq!(detected.creation_summary().lines().nth(1), Some(DETECTED_ADDRESS_NOTE));
+        assert_eq!(detected.creation_summary(&Ui::default()).lines().nth(1), Some(DETECTED_ADDRESS_NOTE));
     }
 }

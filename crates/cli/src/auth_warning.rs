@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdCertificatesRequest, DescribeEtcdUsersRequest};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::{
     client::Client,
@@ -29,9 +29,9 @@ pub fn warn_if_off(client: &Client, id: &str, subject: &str) {
 pub fn print_auth_off_warning(ui: &Ui, id: &str, subject: &str) {
     inform!(
         ui,
-        "warning: authentication is off, so {subject} can read, write and delete every key, whatever its roles are. \
-         Turn it on with `cetcd auth enable {}`.",
-        quote(id)
+        "warning: authentication is off, so {subject} can read, write and delete every key, whatever its \
+         roles are. Turn it on with `{}`.",
+        command!("auth enable", id)
     );
 }
 
@@ -83,11 +83,10 @@ pub fn warn_about_lost_users(client: &Client, id: &str, refused_before: &BTreeSe
     if !lost.is_empty() {
         inform!(
             ui,
-            "warning: the restored data has no role for {}, so etcd refuses their certificates. For each that should \
-             have access, run `cetcd auth grant {} USER --write-prefix PREFIX --out DIR --keep-certificates`. Their \
-             certificates stay valid.",
+            "warning: the restored data has no role for {}, so etcd refuses their certificates. For each \
+             that should have access, run `{}`. Their certificates stay valid.",
             one_line(&lost.join(", ")),
-            cetcd_core::base::shell::quote(id)
+            command!("auth grant", id, "USER"; "--write-prefix" = "PREFIX", "--out" = "DIR", "--keep-certificates")
         );
     }
 }

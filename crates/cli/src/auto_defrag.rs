@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdAttachmentRequest, ModifyEtcdMaintenanceRequest};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use serde_json::json;
 
 use super::{client::Client, output::inform};
@@ -17,15 +17,15 @@ pub fn set(client: &Client, request: &ModifyEtcdMaintenanceRequest) -> Result<()
         own if own.contains(' ') => format!("the maintenance window {own}"),
         own => format!("the maintenance window {own} UTC"),
     };
-    let command = format!("cetcd settings {} --auto-defrag", quote(id));
+    let command = command!("settings", id; "--auto-defrag" = if reply.auto_defrag { "off" } else { "on" });
     if reply.auto_defrag {
         inform!(
             ui,
             "cetcd defragments the members of {id} when they need it, in {window}. Each member serves no requests \
-             meanwhile, and needs disk space for a copy of its data. `{command} off` ends that."
+             meanwhile, and needs disk space for a copy of its data. `{command}` ends that."
         );
     } else {
-        inform!(ui, "Automatic defragmentation of {id} is off. `{command} on` allows it in {window}.");
+        inform!(ui, "Automatic defragmentation of {id} is off. `{command}` allows it in {window}.");
     }
     for warning in reply.warnings.iter().flatten() {
         inform!(ui, "warning: {warning}");

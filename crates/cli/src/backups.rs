@@ -6,7 +6,7 @@ use cetcd_api::{
     structures::EtcdBackup,
 };
 use cetcd_client::Reply;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::{
     client::{Client, single_filter, unless_refused},
@@ -28,7 +28,7 @@ pub fn get_by_name(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBa
     };
     match client.call(&request)?.items(|f| f.backups).into_iter().next() {
         Some(found) => Ok(found),
-        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {}`", quote(id)),
+        None => bail!("{id} has no snapshot {name}. List its snapshots with `{}`", command!("snapshot list", id)),
     }
 }
 
@@ -56,5 +56,5 @@ pub fn resolve_latest(client: &Client, id: &str, name: &str) -> Result<String> {
 
 /// The error for [`LATEST`] if no snapshot can be used.
 pub fn no_good_snapshot(id: &str) -> NotFound {
-    NotFound(format!("{id} has no good snapshot. List its snapshots with `cetcd snapshot list {}`", quote(id)))
+    NotFound(format!("{id} has no good snapshot. List its snapshots with `{}`", command!("snapshot list", id)))
 }

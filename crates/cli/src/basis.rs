@@ -6,10 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use cetcd_api::{Code, actions::DescribeEtcdKeysRequest, structures::EtcdKeyBasis};
 
-use crate::{
-    client::{Client, Error, is_refusal},
-    rate_limit::retry_if_rate_limited,
-};
+use crate::client::{Client, Error, is_refusal};
 
 /// How long a finished change waits for a service or a member that is restarting, to have its result confirmed.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,7 +71,7 @@ impl Basis {
             based_on: self.parameter(is_lasting),
             ..Default::default()
         };
-        let reply = retry_if_rate_limited(|| client.call(&request)).map_err(explain_refusal)?;
+        let reply = client.call(&request).map_err(explain_refusal)?;
         self.observe(reply.branch.as_deref(), reply.revision);
         Ok(())
     }

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use cetcd_api::{
     Action, RequestOf,
-    actions::{DescribeEtcdTaskStepsRequest, DescribeEtcdTasksRequest},
+    actions::{DescribeEtcdTaskStepsRequest, DescribeEtcdTaskStepsResponse, DescribeEtcdTasksRequest},
     structures::{Etcd, EtcdRestoreTransfer, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use serde_json::json;
 
 use super::{
@@ -104,7 +104,14 @@ pub fn tasks(client: &Client, id: &str) -> Result<Vec<Reply<EtcdTaskInfo>>> {
 
 /// Describes the task's latest error, with the failed step and any suggested restore. Empty if there is neither.
 pub fn describe_task_error(client: &Client, task: &EtcdTaskInfo) -> Result<String> {
-    let answer = client.call(&DescribeEtcdTaskStepsRequest { task_id: task.task_id.clone() })?;
+    Ok(describe_error(task, &*fetch_steps(client, task)?))
+}
+
+fn fetch_steps(client: &Client, task: &EtcdTaskInfo) -> Result<Reply<DescribeEtcdTaskStepsResponse>> {
+    client.call(&DescribeEtcdTaskStepsRequest { task_id: task.task_id.clone() })
+}
+
+fn describe_error(task: &EtcdTaskInfo, answer: &DescribeEtcdTaskStepsResponse) -> String {
     let failure = answer.steps.iter().flatten().rev().find_map(|step| {
         let message = step.failed_msg.as_deref().filter(|message| !message.is_empty())?;
         Some(format!("{}: {message}", titles::step_title(&step.step)))
@@ -113,7 +120,7 @@ pub fn describe_task_error(client: &Client, task: &EtcdTaskInfo) -> Result<Strin
         let advice = super::steps::read_restore(restore).advice(&task.resource_id).en;
         format!(". {advice}")
     });
-    Ok(failure.into_iter().chain(next).collect())
+    failure.into_iter().chain(next).collect()
 }
 
 /// Waits for every task that began after `before`, and shows the instance's state meanwhile. Fails if a task fails.
@@ -137,13 +144,18 @@ pub fn await_transfer(
     poll_until(client, WaitLimit::from_secs(wait.timeout), |progress| {
         let begun = before.tasks_started_since(client, id)?;
         let under_way = begun.iter().find(|task| task.life_state == "process");
-        let trouble = under_way.map(|task| describe_task_error(client, task)).transpose()?.unwrap_or_default();
+        let steps = under_way.map(|task| fetch_steps(client, task)).transpose()?;
+        let trouble = under_way.zip(steps.as_deref()).map_or_default(|(task, steps)| describe_error(task, steps));
         let transfer = if under_way.is_some() { transfer()? } else { None };
         let (bytes, expected) = transfer.map_or_default(|one| (one.transferred_bytes, one.expected_bytes));
 
-        // Only the tasks decide the outcome: the instance may have been deleted since they were read.
-        let instance = client.instance(id).map_or_default(|instance| instance_state_line(&instance));
-        progress.show_transfer(&instance, bytes, expected);
+        let state = if progress::can_update_in_place() {
+            // Only the tasks decide the outcome: the instance may have been deleted since they were read.
+            client.instance(id).map_or_default(|instance| instance_state_line(&instance))
+        } else {
+            steps.as_deref().and_then(running_step).unwrap_or_default()
+        };
+        progress.show_transfer(&state, bytes, expected);
         progress.report_problem(&trouble);
         if under_way.is_none() {
             return report_outcome(client, id, &begun, start.elapsed()).map(Poll::Done);
@@ -151,54 +163,54 @@ pub fn await_transfer(
 
         let why = if trouble.is_empty() { String::new() } else { format!(". Current step: {trouble}") };
         Ok(Poll::Pending(format!(
-            "timed out after {} s waiting for the change to {id}{why}. The change continues; follow it with \
-             `cetcd tasks {}`",
+            "timed out after {} s waiting for the change to {id}{why}. The change continues; follow it with `{}`",
             wait.timeout,
-            quote(id)
+            command!("tasks", id)
         )))
     })
 }
 
 /// The error for a request that starts no task and did not take effect in time.
 pub fn not_in_effect_message(id: &str) -> String {
-    format!("the request was accepted but has not taken effect yet. See `cetcd status {}` for the reason", quote(id))
+    format!("the request was accepted but has not taken effect yet. See `{}` for the reason", command!("status", id))
 }
 
-/// The state of an instance in one line. A log lists every member, and a terminal shows only counts.
+/// The title of the step that a task is at.
+fn running_step(task: &DescribeEtcdTaskStepsResponse) -> Option<String> {
+    let step = task.steps.iter().flatten().find(|step| step.life_state.as_str() == "running")?;
+    Some(titles::step_title(&step.step))
+}
+
+/// The state of an instance in one line.
 fn instance_state_line(instance: &Etcd) -> String {
-    if progress::can_update_in_place() {
-        let members = instance.members.as_deref().unwrap_or_default();
-        let running = members.iter().filter(|member| member.status == "Running").count();
-        let same = members.iter().filter(|member| member.version == instance.version).count();
-        let versions =
-            if instance.status == "upgrading" { format!(", {same} on {}", instance.version) } else { String::new() };
-        let status = titles::status_label(&instance.status, None);
-        return format!("{status}: {running} of {} members running{versions}", members.len());
-    }
-    let members = instance.members.iter().flatten().map(|member| {
-        let ordinal = member.name.rsplit('-').next().unwrap_or_default();
-        format!("{ordinal}:{} {}", member.status, member.version)
-    });
-    format!("{:10} {}", instance.status, members.collect::<Vec<_>>().join(", "))
+    let members = instance.members.as_deref().unwrap_or_default();
+    let running = members.iter().filter(|member| member.status == "Running").count();
+    let same = members.iter().filter(|member| member.version == instance.version).count();
+    let versions =
+        if instance.status == "upgrading" { format!(", {same} on {}", instance.version) } else { String::new() };
+
+    let status = titles::status_label(&instance.status, None);
+    format!("{status}: {running} of {} members running{versions}", members.len())
 }
 
 /// Reports the result of the finished tasks. Fails if one of them failed.
 fn report_outcome(client: &Client, id: &str, ended: &[Reply<EtcdTaskInfo>], took: Duration) -> Result<()> {
     let ui = client.ui();
+    let name = ui.name_of(id);
     if let Some(failed) = ended.iter().find(|task| task.life_state == "failed") {
         let (kind, why) = (titles::task_type_title(failed), describe_task_error(client, failed)?);
         bail!(
-            "{id}: task \"{kind}\" failed after {:.1} s. {why}\nSee `cetcd events {}` for details",
+            "{name}: task \"{kind}\" failed after {:.1} s. {why}\nSee `{}` for details",
             took.as_secs_f64(),
-            quote(id)
+            command!("events", id)
         );
     }
     record_outcome(client, id, ended);
     if let Some(last) = ended.first() {
         let result = titles::task_result_phrase(last, client.instance(id).ok().as_deref());
-        inform!(ui, "{id} {result} ({:.1} s)", took.as_secs_f64());
+        inform!(ui, "{name} {result} ({:.1} s)", took.as_secs_f64());
     } else {
-        inform!(ui, "{id} was already in the desired state.");
+        inform!(ui, "{name} was already in the desired state.");
     }
     Ok(())
 }

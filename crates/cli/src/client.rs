@@ -19,7 +19,10 @@ use cetcd_client::{Document, Key, Paged, Reply};
 use secrecy::SecretString;
 use serde_json::{Map, Value};
 
-use super::{clock, output::Ui};
+use super::{
+    clock,
+    output::{Ui, excerpt},
+};
 
 /// The region of a key pair that was saved without one.
 pub const DEFAULT_REGION: &str = "ap-guangzhou";
@@ -80,10 +83,8 @@ impl Client {
     pub fn in_region(&self, region: &str) -> Self {
         let mut api = self.api.clone();
         region.clone_into(&mut api.region);
-        Self {
-            has_responded: self.has_responded().into(),
-            ..Self::new(api, self.ui.clone(), self.is_confirmed(), self.steps)
-        }
+        let ui = if region == self.region() { self.ui.clone() } else { self.ui.in_region(region) };
+        Self { has_responded: self.has_responded().into(), ..Self::new(api, ui, self.is_confirmed(), self.steps) }
     }
 
     /// The underlying client, for a call whose response must not become the command's output.
@@ -139,6 +140,11 @@ impl Client {
         (self.steps.confirm)(self, A::INFO, &Map::new())
     }
 
+    /// Asks for the confirmation that `request` needs, before a wait in which it is sent.
+    pub fn confirm_request<A: Action>(&self, request: &impl RequestOf<A>) -> Result<()> {
+        (self.steps.confirm)(self, A::INFO, &self.resolved_parameters(request)?)
+    }
+
     /// Returns true if `--yes` was given or a prompt was answered already.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
@@ -171,7 +177,7 @@ impl Client {
             ui.set_outcome(response.clone());
         }
         if [DeleteEtcdInstance::INFO.name, ReleaseEtcdInstance::INFO.name].contains(&action.name) {
-            ui.disable_name_substitution();
+            ui.forget_names();
         }
         Ok(response)
     }
@@ -233,6 +239,7 @@ impl Client {
             self.call(&DescribeEtcdInstancesRequest { instance_ids: Some(vec![id.into()]), ..Default::default() })?;
         answer.items(|f| f.etcds).into_iter().next().ok_or_else(|| {
             let region = self.chosen_region().map_or_default(|region| format!(" in {region}"));
+            let id = excerpt(id);
             let message = format!("instance {id} does not exist{region}. List the instances with `cetcd list`");
             not_found(message, answer.request_id())
         })

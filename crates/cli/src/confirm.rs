@@ -21,7 +21,7 @@ use cetcd_api::{
 };
 use serde_json::{Map, Value};
 
-pub use self::losses::{BackupSummary, describe_deletion};
+pub use self::losses::BackupSummary;
 use super::{
     client::{Client, Error, unless_refused},
     external::is_external,
@@ -60,7 +60,7 @@ pub fn check_name_reuse(
     let own = renamed.and_then(|renamed| client.instance_id_cache().get(renamed).cloned());
     let mut others = unless_refused(names::ids_for_name(client, name))?.unwrap_or_default();
     if renamed.is_some() || !others.is_empty() {
-        client.ui().disable_name_substitution();
+        client.ui().forget_names();
     }
     if others.is_empty() || own.is_some_and(|own| others.contains(&own)) {
         return Ok(());
@@ -84,7 +84,13 @@ pub fn is_interactive(client: &Client) -> bool {
 }
 
 /// Explains what the request destroys, and fails unless the person types the name of its subject.
-pub fn prompt_for_request(client: &Client, action: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
+/// `outcome` has the sentences of the request's dry run.
+fn prompt_for_request(
+    client: &Client,
+    action: &ActionInfo,
+    parameters: &Map<String, Value>,
+    outcome: &[String],
+) -> Result<()> {
     let id = parameters.get(names::INSTANCE_ID).and_then(Value::as_str);
     // Backups outlive their instance.
     let instance = id.and_then(|id| client.instance(id).ok());
@@ -97,7 +103,8 @@ pub fn prompt_for_request(client: &Client, action: &ActionInfo, parameters: &Map
     let backups = id.map_or_default(|id| BackupSummary::fetch(client, id));
     let subject = instance.map_or_else(|| name.to_owned(), instance_label);
     let loss = losses::describe(action.name, parameters, &subject, instance.is_some_and(is_external), &backups);
-    explain_loss(client, loss.as_deref().unwrap_or(action.doc));
+    let loss = loss.unwrap_or_else(|| action.doc.to_owned());
+    explain_loss(client, &outcome.iter().fold(loss, |text, line| text + "\n" + line));
     require_typed_name(client.ui(), name)
 }
 
@@ -109,6 +116,7 @@ pub fn prompt_if_needed(client: &Client, info: &ActionInfo, parameters: &Map<Str
     }
     // Check with a dry run first, so that the user is not asked to confirm a request that will be refused. A prompt for
     // several requests has no parameters to check.
+    let mut outcome = Vec::new();
     if !parameters.is_empty() {
         let mut trial = parameters.clone();
         trial.insert(DRY_RUN.name.to_owned(), true.into());
@@ -116,11 +124,12 @@ pub fn prompt_if_needed(client: &Client, info: &ActionInfo, parameters: &Map<Str
             Err(Error::DryRun { warnings }) if info.name == RestoreEtcdSnapshot::INFO.name => {
                 super::recovery::print_warnings(client.ui(), &warnings);
             }
-            Ok(_) | Err(Error::DryRun { .. }) => {}
+            Err(Error::DryRun { warnings }) => outcome = warnings,
+            Ok(_) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    prompt_for_request(client, info, parameters)?;
+    prompt_for_request(client, info, parameters, &outcome)?;
     client.set_confirmed();
     Ok(())
 }
@@ -134,8 +143,10 @@ pub fn instance_label(instance: &Etcd) -> String {
 pub fn explain_loss(client: &Client, loss: &str) {
     let ui = client.ui();
     let account = super::caller::account_line(client);
-    let text =
-        wrap_for_terminal(&format!("{loss}\nServer: {}\n{account}", client.endpoint()), &console::Term::stderr());
+    let text = wrap_for_terminal(
+        &format!("{}\nServer: {}\n{account}", ui.with_commands(loss), client.endpoint()),
+        &console::Term::stderr(),
+    );
     ui.erase_progress();
     // If the terminal is gone, the question fails.
     let _ = write_to_terminal(&format!("{}\n", ui.format_message(&text)));
@@ -151,7 +162,7 @@ fn write_to_terminal(text: &str) -> io::Result<()> {
 
 /// Prints sentences at the terminal's width.
 pub fn print_wrapped(ui: &Ui, text: &str) {
-    inform!(ui, "{}", wrap_for_terminal(text, &console::Term::stderr()));
+    inform!(ui, "{}", wrap_for_terminal(&ui.with_commands(text), &console::Term::stderr()));
 }
 
 /// Asks, and returns the typed line.

@@ -8,13 +8,15 @@ use secrecy::SecretString;
 use super::{
     Global,
     client::{Client, RequestHooks},
-    confirm, context, names,
+    confirm, context, names, selection,
 };
 
 impl Client {
     /// A client of the service that the global options select.
     pub fn open(global: &Global) -> Result<Self> {
-        Self::from_context(&context::Context::resolve(global)?, global)
+        let context = context::Context::resolve(global)?;
+        selection::add_variables(global, &context);
+        Self::from_context(&context, global)
     }
 
     /// A client of the service of `context`.

@@ -7,15 +7,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use cetcd_core::base::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
 pub use cetcd_text::non_empty_env_var;
-use cetcd_text::{Environment, TextError, limits, trim};
+use cetcd_text::{Environment, TextError, command, limits, trim};
 use serde::{Deserialize, Serialize};
 
-use super::{Global, output::Ui};
-use cetcd_server::serve::ADDRESS_FILE;
+use super::{Global, client::DEFAULT_REGION, output::Ui};
+use cetcd_server::{command::DATA_DIRS, serve::ADDRESS_FILE};
 
 /// A service and the credentials for it. It does not implement `Debug`, because it contains a secret.
 #[derive(Default, Serialize, Deserialize)]
@@ -157,7 +156,7 @@ impl Context {
         let endpoint = endpoint_from_flags_and_env(global);
         let region = match &global.region {
             Some(region) => region.clone(),
-            None => named("TENCENTCLOUD_REGION")?.unwrap_or_else(|| super::client::DEFAULT_REGION.to_owned()),
+            None => named("TENCENTCLOUD_REGION")?.unwrap_or_else(|| DEFAULT_REGION.to_owned()),
         };
         let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
         // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.
@@ -186,6 +185,22 @@ fn endpoint_from_flags_and_env(global: &Global) -> String {
 /// The URL of the API that commands use. Unlike [`Context::resolve`], this needs no key pair.
 pub fn endpoint(global: &Global) -> Result<String> {
     Ok(selected(global)?.map_or_else(|| endpoint_from_flags_and_env(global), |(_, context)| context.endpoint))
+}
+
+/// The URL of the API that a command without flags and variables uses, if there is one.
+pub fn default_endpoint() -> Option<String> {
+    let mut saved = Saved::read().unwrap_or_default();
+    let current = saved.current.and_then(|name| saved.contexts.remove(&name));
+    let announced = || DATA_DIRS.iter().find_map(|dir| announced_endpoint(Path::new(dir)));
+    current.map(|context| context.endpoint).or_else(|| Some(announced()?.trim().to_owned()))
+}
+
+/// The region that this command would use if no flag and no variable named one.
+pub fn default_region(global: &Global) -> String {
+    let saved = selected(global).ok().flatten().map(|(_, context)| context.region);
+    saved
+        .or_else(|| data_dir_variable(&global.data_dir(), "TENCENTCLOUD_REGION"))
+        .unwrap_or_else(|| DEFAULT_REGION.to_owned())
 }
 
 /// The saved context that commands use, with its name.
@@ -239,9 +254,9 @@ pub fn override_variables(global: &Global) -> Result<Vec<(&'static str, String)>
 pub fn require_no_long_term_key(name: &str) -> Result<()> {
     ensure!(
         Saved::read()?.contexts.get(name).is_none_or(|saved| saved.token.is_some()),
-        "context {name} has a long-term key pair. Keep it by choosing another name with --name, or remove it with \
-         `cetcd context delete {}`",
-        quote(name)
+        "context {name} has a long-term key pair. Keep it by choosing another name with --name, or remove it \
+         with `{}`",
+        command!("context delete", name)
     );
     Ok(())
 }
@@ -259,8 +274,12 @@ pub fn save_as_default(name: &str, context: Context) -> Result<()> {
 
 /// The ID of the key pair that the service wrote to its data directory, if this user can read it.
 pub fn data_dir_secret_id(dir: &Path) -> Option<String> {
+    data_dir_variable(dir, "TENCENTCLOUD_SECRET_ID")
+}
+
+fn data_dir_variable(dir: &Path, name: &str) -> Option<String> {
     let file = read_env(&dir.join(CREDENTIALS_FILE)).ok()?;
-    Some(trim(file.get("TENCENTCLOUD_SECRET_ID").ok()??).to_owned())
+    Some(trim(file.get(name).ok()??).to_owned())
 }
 
 fn read_env(path: &Path) -> Result<Environment, TextError> {

@@ -8,6 +8,8 @@ use clap::{
     parser::ValueSource,
 };
 
+use super::output::target::Reach;
+
 /// The heading under which the help lists a top-level command.
 #[derive(Debug, Clone, Copy)]
 pub struct Group(pub &'static str);
@@ -23,6 +25,11 @@ pub struct Examples(pub &'static [(&'static str, &'static str)]);
 /// The command and its subcommands work on the service's files, so they ignore the flags that select an API.
 #[derive(Debug, Clone, Copy)]
 pub struct OnHost;
+
+/// What the command works on, if that is not the API and it is not [`OnHost`]. A printed command repeats only the
+/// global options that apply to it.
+#[derive(Debug, Clone, Copy)]
+pub struct Works(pub Reach);
 
 /// The command uses `--timeout` even with `--no-wait`, because it waits for all but its last change.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +52,7 @@ impl CommandExt for Group {}
 impl CommandExt for Common {}
 impl CommandExt for Examples {}
 impl CommandExt for OnHost {}
+impl CommandExt for Works {}
 impl CommandExt for AlwaysWaits {}
 impl CommandExt for Audited {}
 impl CommandExt for Refusals {}

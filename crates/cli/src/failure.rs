@@ -15,7 +15,7 @@ use super::{
     declaration::{Invocation, Refusals},
     exit::UsageError,
     names,
-    output::{Ui, one_line},
+    output::{Ui, excerpt, one_line},
     similar,
 };
 
@@ -40,7 +40,7 @@ pub fn message(error: &anyhow::Error, global: &Global, invoked: &Invocation<'_>)
     }
     let message = message_without_code(error);
     match misspelled_instance_name(error, global, invoked).filter(|(typed, _)| message.contains(typed)) {
-        Some((typed, meant)) => format!("there is no instance named {}. Did you mean {meant}?", one_line(typed)),
+        Some((typed, meant)) => format!("there is no instance named {}. Did you mean {meant}?", excerpt(typed)),
         None => message,
     }
 }

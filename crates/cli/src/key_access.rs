@@ -5,7 +5,7 @@ use cetcd_api::{
     actions::{DescribeEtcdAttachmentRequest, ModifyEtcdKeyAccessRequest},
     values::AllowKeys,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::{
     client::Client,
@@ -54,7 +54,8 @@ pub fn report(client: &Client, id: &str) {
 }
 
 fn print_access(ui: &Ui, id: &str, chosen: AllowKeys, in_effect: AllowKeys) {
-    let command = format!("cetcd settings {} --allow-keys", quote(id));
+    let next = if in_effect == AllowKeys::Off { "read" } else { "off" };
+    let command = command!("settings", id; "--allow-keys" = next);
     if chosen != in_effect {
         inform!(
             ui,
@@ -63,15 +64,12 @@ fn print_access(ui: &Ui, id: &str, chosen: AllowKeys, in_effect: AllowKeys) {
     }
     match in_effect {
         AllowKeys::Off if chosen != in_effect => {}
-        AllowKeys::Off => inform!(ui, "Access to the keys of {id} is off. `{command} read` or `write` turns it on."),
+        AllowKeys::Off => inform!(ui, "Access to the keys of {id} is off. `{command}` or `write` turns it on."),
         AllowKeys::Read => {
-            inform!(ui, "Users whose policies allow it can read the keys of {id}. `{command} off` ends that.");
+            inform!(ui, "Users whose policies allow it can read the keys of {id}. `{command}` ends that.");
         }
         AllowKeys::Write => {
-            inform!(
-                ui,
-                "Users whose policies allow it can read and change the keys of {id}. `{command} off` ends that."
-            );
+            inform!(ui, "Users whose policies allow it can read and change the keys of {id}. `{command}` ends that.");
         }
     }
 }

@@ -36,9 +36,9 @@ mod parameters;
 mod password;
 mod permissions;
 mod progress;
-mod rate_limit;
 mod recovery;
 mod refusal;
+mod selection;
 mod similar;
 mod spans;
 mod steps;
@@ -47,7 +47,6 @@ mod value_display;
 mod values;
 mod version;
 mod waiting;
-mod wording;
 
 use std::process::ExitCode;
 
@@ -79,6 +78,10 @@ pub fn main(commit: Option<&'static str>) -> ExitCode {
     let root = Arguments::command();
     let Arguments { mut global, command } = help::parse(&root, conversion::explain_command);
     global.commit = commit;
+    // The service words its own commands, which its log must show too.
+    if !matches!(command, Command::Serve(_)) {
+        global.ui.set_target(selection::of_command_line(&global, &root));
+    }
     let invoked = Invocation::new(&root, &global.matches);
 
     let Err(mut error) = run(&global, &command, &invoked) else { return ExitCode::SUCCESS };

@@ -9,7 +9,7 @@ use cetcd_api::{
     actions::{DescribeEtcdArchiveRequest, DescribeEtcdMembersRequest},
     structures::EtcdPointInTime,
 };
-use cetcd_text::normalize_keyword;
+use cetcd_text::{command, normalize_keyword};
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, tz::TimeZone};
 
 use super::{
@@ -87,8 +87,9 @@ impl Moment {
 
             let problem = format!(
                 "the archive of {id} is {} and lacks the newest writes. Take a snapshot, or copy the \
-                 instance with `cetcd restore {id} --at latest --new NAME`",
-                archive.state
+                 instance with `{}`",
+                archive.state,
+                command!("restore", id; "--at" = "latest", "--new" = "NAME")
             );
             ensure!(["starting", "archiving"].contains(&archive.state.as_str()), problem);
             Ok(Poll::Pending(problem))

@@ -147,7 +147,7 @@ fn bind_name(client: &Client, name: &str, ids: Vec<String>) -> Result<Option<Str
     Ok(id)
 }
 
-/// Makes messages call a new instance by its name, unless another instance has that name too.
+/// Makes commands call a new instance by its name, unless another instance has that name too.
 pub fn use_name_if_unique(client: &Client, id: &str, name: &str) {
     if ids_for_name(client, name).is_ok_and(|ids| ids == [id]) {
         client.ui().use_name(id, name);
@@ -168,7 +168,7 @@ pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
             ids = vec![name.to_owned()];
         } else if ids.is_empty() {
             // Only some commands accept the name of a deleted instance.
-            client.ui().disable_name_substitution();
+            client.ui().forget_names();
             let named = deleted.iter().filter(|one| one.name.as_deref() == Some(name));
             ids.extend(named.map(|one| one.instance_id.clone()));
         }

@@ -1,7 +1,7 @@
 //! Says what happens to the open connections after a command has narrowed access.
 
 use cetcd_api::values::OpenConnections;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::output::{Ui, inform};
 
@@ -9,7 +9,6 @@ const REMAIN: &str = "warning: open watches remain, because a plain Kubernetes S
 
 /// Prints how the open connections end. `None` means that they need not.
 pub fn report(ui: &Ui, id: &str, open: Option<OpenConnections>) {
-    let id = quote(id);
     match open {
         None => {}
         Some(OpenConnections::Closing) => {
@@ -17,14 +16,15 @@ pub fn report(ui: &Ui, id: &str, open: Option<OpenConnections>) {
         }
         Some(OpenConnections::RollingRestart) => inform!(
             ui,
-            "{REMAIN} cetcd ends them with a rolling restart, once all members are healthy. `cetcd status {id}` reports \
-             them until then."
+            "{REMAIN} cetcd ends them with a rolling restart, once all members are healthy. `{}` reports \
+             them until then.",
+            command!("status", id)
         ),
         Some(OpenConnections::NeedsResume) => {
-            inform!(ui, "{REMAIN} The rolling restart that ends them waits for `cetcd resume {id}`.");
+            inform!(ui, "{REMAIN} The rolling restart that ends them waits for `{}`.", command!("resume", id));
         }
         Some(OpenConnections::NeedsRestart) => {
-            inform!(ui, "{REMAIN} To end them, run `cetcd restart {id}`, which interrupts all clients.");
+            inform!(ui, "{REMAIN} To end them, run `{}`, which interrupts all clients.", command!("restart", id));
         }
     }
 }

@@ -4,6 +4,7 @@ mod data;
 pub mod durations;
 mod list;
 mod narrow;
+pub mod target;
 pub mod terminal;
 mod ui;
 
@@ -19,7 +20,7 @@ use cetcd_api::{
         RoleInfo, StrategyInfo, VersionInstance,
     },
 };
-pub use cetcd_core::base::visible::one_line;
+pub use cetcd_core::base::visible::{excerpt, one_line};
 use cetcd_core::base::{shell::is_terminal_control, visible};
 use clap::ValueEnum;
 use comfy_table::{Table, presets::NOTHING};

@@ -1,6 +1,7 @@
-//! The progress of a wait: one updating line at a terminal, and a line for each change in a log.
+//! The progress of a wait: one updating line at a terminal, and a line for each step in a log.
 
 use std::{
+    collections::HashSet,
     io::{self, IsTerminal},
     time::{Duration, Instant},
 };
@@ -17,14 +18,15 @@ pub struct Progress {
     ui: Ui,
     began: Instant,
     text: String,
-    problem: String,
+    /// The problems that were printed.
+    problems: HashSet<String>,
     /// When the current transfer was first seen, and its bytes at that time.
     transfer: Option<(Instant, u64)>,
 }
 
 impl Progress {
     pub fn new(ui: &Ui) -> Self {
-        Self { ui: ui.clone(), began: Instant::now(), text: String::new(), problem: String::new(), transfer: None }
+        Self { ui: ui.clone(), began: Instant::now(), text: String::new(), problems: HashSet::new(), transfer: None }
     }
 
     /// Shows the current state. Call it at every poll, so that the elapsed time advances.
@@ -77,11 +79,10 @@ impl Progress {
         self.ui.erase_progress();
     }
 
-    /// Prints a problem in full, on a line that stays, unless it is empty or the same as the last one.
+    /// Prints a problem in full, on a line that stays, unless it is empty or was printed before.
     pub fn report_problem(&mut self, problem: &str) {
-        if problem != self.problem && !problem.is_empty() {
+        if !problem.is_empty() && self.problems.insert(problem.to_owned()) {
             inform!(self.ui, "  {problem}");
-            problem.clone_into(&mut self.problem);
         }
     }
 }

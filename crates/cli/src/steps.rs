@@ -1,10 +1,7 @@
 //! Turns the next steps that the server sends as data into commands. See `docs/design/diagnosis.md#steps-as-data`.
 
 use cetcd_api::structures::{EtcdCondition, EtcdNextStep, EtcdRestoreStep, EtcdTextSpan};
-use cetcd_core::{
-    base::shell::quote,
-    report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
-};
+use cetcd_core::report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion};
 
 use super::{
     output::Ui,
@@ -34,7 +31,7 @@ pub fn read_restore(step: &EtcdRestoreStep) -> RestoreStep {
 
 /// The replacements that turn the steps in a text into commands for `instance`.
 pub fn commands<'a>(steps: &'a [EtcdNextStep], instance: Option<&str>) -> Vec<Replacement<'a>> {
-    let instance = quote(instance.unwrap_or("ID"));
+    let instance = instance.unwrap_or("ID");
     let mut replacements = Vec::new();
     for step in steps {
         let command = match read(step) {

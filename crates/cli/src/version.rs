@@ -1,11 +1,11 @@
 //! etcd versions as people write them. A minor version such as `3.6` stands for its newest patch.
 
 use anyhow::{Context, Result};
-use cetcd_api::actions::{DescribeEtcdAvailableVersionsRequest, DescribeEtcdConfigurationRequest};
-use cetcd_core::{EtcdVersion, base::upgrade};
+use cetcd_api::actions::DescribeEtcdAvailableVersionsRequest;
+use cetcd_core::EtcdVersion;
 use cetcd_text::normalize_keyword;
 
-use super::client::{Client, unless_refused};
+use super::client::Client;
 
 /// The versions on offer, newest first, each with whether it is installed.
 pub fn available_versions(client: &Client) -> Result<Vec<(String, bool)>> {
@@ -14,20 +14,6 @@ pub fn available_versions(client: &Client) -> Result<Vec<(String, bool)>> {
     Ok(versions
         .map(|one| (one.version.clone().unwrap_or_default(), one.remark.as_deref() == Some("installed")))
         .collect())
-}
-
-/// The upgrade that the service proposes for an instance that runs `present`.
-pub fn default_upgrade(client: &Client, id: &str, present: &str, offered: &[(String, bool)]) -> Result<Option<String>> {
-    let configuration = unless_refused(client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() }))?;
-    if let Some(configuration) = configuration.filter(|reply| reply.upgrade_versions.is_some()) {
-        return Ok(configuration.default_upgrade_version.clone());
-    }
-
-    // A server before 0.7.0 proposes nothing, and a policy written for it need not allow the read above.
-    let present: EtcdVersion = present.parse().map_err(anyhow::Error::msg)?;
-    let parsed = offered.iter().filter_map(|(to, is_installed)| Some((*is_installed, to.parse::<EtcdVersion>().ok()?)));
-    let valid = parsed.filter(|(_, to)| *to > present && upgrade::check(&present, to).is_ok());
-    Ok(valid.max().map(|(_, to)| to.to_string()))
 }
 
 /// The two numbers of a version without a patch.

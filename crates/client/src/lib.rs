@@ -41,6 +41,9 @@ use transport::Transport;
 /// The limit for a body that is not the requested file. An error of the API is far shorter.
 const MAX_MESSAGE_BYTES: usize = 1 << 16;
 
+/// How many times a request is repeated, a second apart, while the rate limit refuses it.
+const RATE_LIMIT_RETRIES: usize = 10;
+
 /// A key pair that signs requests.
 #[derive(Debug, Clone)]
 pub struct Key {
@@ -88,7 +91,7 @@ impl Client {
         self.clock_offset.get().copied()
     }
 
-    /// Calls an action. A rate-limited request is retried once, after a second.
+    /// Calls an action. A rate-limited request is repeated for ten seconds.
     pub fn call<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>, Error> {
         self.call_typed::<A>(parameters(request)?)
     }
@@ -134,14 +137,16 @@ impl Client {
 
         let product = info.map_or(Product::Cetcd, |info| info.product);
         let body = serde_json::to_vec(&parameters).expect("a JSON object can be serialized");
-        let result = match self.send(action, product, &body) {
+        let mut result = self.send(action, product, &body);
+        for _ in 0..RATE_LIMIT_RETRIES {
             // The rate limit resets each second, and a refused request has had no effect.
-            Err(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()) => {
-                std::thread::park_timeout(Duration::from_secs(1));
-                self.send(action, product, &body)
+            if !matches!(&result, Err(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()))
+            {
+                break;
             }
-            result => result,
-        };
+            std::thread::park_timeout(Duration::from_secs(1));
+            result = self.send(action, product, &body);
+        }
 
         result.map_err(|error| match error {
             Error::NoResponse { endpoint, reason, .. } => Error::NoResponse { endpoint, reason, is_change },

@@ -122,12 +122,11 @@ fn dry_run_is_sent_with_changes_only() {
 }
 
 #[test]
-fn rate_limited_request_is_retried_once() {
-    let (client, bodies) =
-        serve(vec![refusal("RequestLimitExceeded.UinLimitExceeded"), refusal("RequestLimitExceeded")]);
-    let error = client.call(&DescribeEtcdQuotaRequest {}).unwrap_err();
-    assert_eq!(error.to_string(), "RequestLimitExceeded: No. (request r-1)");
-    assert_eq!(bodies.try_iter().count(), 2);
+fn rate_limited_request_is_repeated_until_it_passes() {
+    let limited = ["RequestLimitExceeded.UinLimitExceeded", "RequestLimitExceeded"].map(refusal);
+    let (client, bodies) = serve([limited.to_vec(), vec![json!({})]].concat());
+    client.call(&DescribeEtcdQuotaRequest {}).unwrap();
+    assert_eq!(bodies.try_iter().count(), 3);
 }
 
 #[test]

@@ -10,7 +10,6 @@ pub mod parse;
 pub mod presence;
 pub mod quorum;
 pub mod running_time;
-pub mod shell;
 pub mod time_of_day;
 pub mod upgrade;
 pub mod url;
@@ -18,3 +17,5 @@ pub mod version;
 pub mod visible;
 pub mod window;
 pub mod yaml;
+
+pub use cetcd_text::shell;

@@ -117,9 +117,6 @@ pub struct Limits {
 pub struct Status {
     /// The process that wrote the file. Ignore a file from an earlier process.
     pub pid: u32,
-    /// Always true. 0.7.0 reads it after a rollback.
-    #[serde(default)]
-    pub answers: bool,
     /// Whether it reads [`Route::members`]. The runtime replaces a process that does not.
     #[serde(default)]
     pub member_ports: bool,

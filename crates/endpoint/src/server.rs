@@ -168,13 +168,8 @@ impl Server {
     /// Writes the status file if the status has changed.
     async fn write_status(&mut self) {
         let routes = self.routes.iter().map(|(instance, route)| (instance.clone(), route.status())).collect();
-        let status = Status {
-            pid: std::process::id(),
-            answers: true,
-            member_ports: true,
-            clients_socket: self.clients_socket.clone(),
-            routes,
-        };
+        let status =
+            Status { pid: std::process::id(), member_ports: true, clients_socket: self.clients_socket.clone(), routes };
         if self.written.as_ref() == Some(&status) {
             return;
         }

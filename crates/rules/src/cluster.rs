@@ -8,6 +8,7 @@ pub mod inputs;
 pub mod member_ports;
 pub mod membership;
 pub mod objects;
+pub mod planned;
 pub mod policies;
 pub mod quarantine;
 pub mod quorum_loss;

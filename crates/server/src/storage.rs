@@ -107,6 +107,12 @@ impl ApiBackupStorage {
 
 #[async_trait::async_trait]
 impl BackupStorage for ApiBackupStorage {
+    async fn is_possible_clone(&self) -> bool {
+        // Only the leader's loops keep the rights up to date.
+        let tenure = self.0.tenure();
+        tenure.refresh_rights().await.is_err() || tenure.is_possible_clone()
+    }
+
     async fn list(
         &self,
         instance: &InstanceId,

@@ -171,7 +171,7 @@ async fn rehearse(
 
     let location = storage::location(settings, &dir)?;
     let stored_at = rehearsal.copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC");
-    inform!(ui, "Recovered the store from {location}, as stored at {stored_at}.");
+    inform!(ui, "Testing the copy of the store in {location}, as stored at {stored_at}. Nothing is changed.");
     if let Some(other) = &rehearsal.other_store {
         inform!(
             ui,

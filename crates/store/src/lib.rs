@@ -24,7 +24,6 @@ pub mod ancestry;
 pub mod callers;
 pub mod carried;
 mod clock;
-pub mod defaults;
 mod effect;
 pub mod election;
 mod error;

@@ -4,11 +4,13 @@
 //! equals that of a clean file or the error names the cause.
 
 mod chunks;
+mod command;
 mod encoding;
 mod environment;
 mod language;
 pub mod limits;
 mod pem;
+pub mod shell;
 mod size;
 mod source;
 mod syntax;
@@ -17,6 +19,7 @@ mod value;
 pub mod yaml;
 
 pub use chunks::Chunks;
+pub use command::CommandLine;
 pub use encoding::decode;
 pub use environment::{AssignmentError, Environment};
 pub use language::{Language, Text};

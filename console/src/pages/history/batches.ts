@@ -1,7 +1,7 @@
 // The requests of an undo.
 
 import { basisOf } from '../../api/basis'
-import { ApiError, call } from '../../api/client'
+import { call } from '../../api/client'
 import { pause } from '../../api/repeat'
 import type {
   DescribeEtcdUndoRequest,
@@ -84,23 +84,13 @@ export async function* preview(
   }
 }
 
-/** Returns `undefined` if the rate limit refused the request, which then changed nothing. */
-async function send(request: UndoEtcdKeysRequest) {
-  try {
-    return await call('UndoEtcdKeys', request)
-  } catch (error) {
-    if (error instanceof ApiError && error.code.startsWith('RequestLimitExceeded')) return undefined
-    throw error
-  }
-}
-
 /** Yields the totals after every batch. */
 async function* write(request: UndoEtcdKeysRequest, before: Applied): AsyncGenerator<Applied, Applied> {
   let totals = before
   let after: string | undefined
   for (;;) {
-    const batch = await send({ ...request, After: after })
-    if (!batch || batch.Preparing) {
+    const batch = await call('UndoEtcdKeys', { ...request, After: after })
+    if (batch.Preparing) {
       await pause()
     } else {
       totals = {

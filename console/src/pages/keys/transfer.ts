@@ -1,9 +1,8 @@
 // The requests that export and import keys.
 
 import { basisOf } from '../../api/basis'
-import { type ActionName, ApiError, call, type RequestOf, type ResponseOf } from '../../api/client'
-import { pause } from '../../api/repeat'
-import { CHANGES } from '../../api/services.gen'
+import { type ActionName, call, type RequestOf, type ResponseOf } from '../../api/client'
+import { CHANGES, LIMITS } from '../../api/services.gen'
 import type { EtcdKey, EtcdKeyBasis } from '../../api/types'
 import { given } from '../../ui/useForm'
 import { contentOf, Refusal, type Stored } from './file'
@@ -12,11 +11,10 @@ import { printedKey, textOf } from './names'
 /** The limits of the console. The CLI handles more. */
 const EXPORT_KEYS = 10_000
 const IMPORT_KEYS = 1000
-const VALUE_BYTES = 64 << 10
 export const FILE_BYTES = 64 << 20
 const PAGE = 100
 const ATTEMPTS = 3
-/** The limits of one request of an import. */
+/** The size of one request of an import. */
 const BATCH_KEYS = 128
 const BATCH_BYTES = 1 << 20
 
@@ -32,22 +30,15 @@ export interface Step extends Stored {
 
 export const isWrite = ({ verdict }: Step) => verdict === 'create' || verdict === 'update'
 
-/** Calls an action, and waits while the rate limit refuses it. */
-async function patiently<A extends ActionName>(
+/** Sends one request of a transfer, unless that was stopped. */
+function callUnlessStopped<A extends ActionName>(
   action: A,
   request: RequestOf<A>,
   signal: AbortSignal,
 ): Promise<ResponseOf<A>> {
-  for (;;) {
-    signal.throwIfAborted()
-    try {
-      // A write that was sent is awaited, so that its outcome is known.
-      return await call(action, request, CHANGES.has(action) ? undefined : signal)
-    } catch (error) {
-      if (!(error instanceof ApiError && error.code.startsWith('RequestLimitExceeded'))) throw error
-      await pause()
-    }
-  }
+  signal.throwIfAborted()
+  // A write that was sent is awaited, so that its outcome is known.
+  return call(action, request, CHANGES.has(action) ? undefined : signal)
 }
 
 /** All pages are from the history `basis`, or else from that of the first page. */
@@ -56,7 +47,11 @@ async function* pages(id: string, prefix: string, signal: AbortSignal, basis?: E
   let BasedOn = basis
   while (after != null) {
     const request = { InstanceId: id, Limit: PAGE, WithValues: true, ...given({ Prefix: prefix, After: after }) }
-    const page: ResponseOf<'DescribeEtcdKeys'> = await patiently('DescribeEtcdKeys', { ...request, BasedOn }, signal)
+    const page: ResponseOf<'DescribeEtcdKeys'> = await callUnlessStopped(
+      'DescribeEtcdKeys',
+      { ...request, BasedOn },
+      signal,
+    )
     BasedOn ??= basisOf(page.Branch, page.Revision)
     yield page
     after = page.Next
@@ -97,13 +92,13 @@ function commonFolder(stored: Stored[]): string {
 /** Compares the keys of a file with those of the cluster. */
 export async function compare(id: string, stored: Stored[], signal: AbortSignal): Promise<Step[]> {
   if (stored.length > IMPORT_KEYS) throw new Refusal('folder.tooMany', { count: IMPORT_KEYS })
-  const large = stored.find(({ value }) => atob(value).length > VALUE_BYTES)
+  const large = stored.find(({ value }) => atob(value).length > LIMITS.ValueBytes)
   if (large) throw new Refusal('folder.largeValue', { key: printedKey(large.key) })
   const [prefix, current] = [commonFolder(stored), new Map<string, EtcdKey>()]
   const keep = (keys: EtcdKey[] | null | undefined) => {
     for (const key of keys ?? []) current.set(key.Encoded, key)
   }
-  const { Count, Branch, Revision } = await patiently(
+  const { Count, Branch, Revision } = await callUnlessStopped(
     'DescribeEtcdKeys',
     { InstanceId: id, Limit: 1, ...given({ Prefix: prefix }) },
     signal,
@@ -114,7 +109,7 @@ export async function compare(id: string, stored: Stored[], signal: AbortSignal)
     for await (const page of pages(id, prefix, signal, basis)) keep(page.Keys)
   } else {
     for (const { key } of stored) {
-      keep((await patiently('DescribeEtcdKeys', { InstanceId: id, Key: key, BasedOn: basis }, signal)).Keys)
+      keep((await callUnlessStopped('DescribeEtcdKeys', { InstanceId: id, Key: key, BasedOn: basis }, signal)).Keys)
     }
   }
   // Steps that are compared again keep their number, so a resumed import stays one change.
@@ -164,7 +159,7 @@ export async function write(id: string, batch: Step[], revision: number, signal:
   if (!first) return { changed: [], revision }
   const BasedOn = reached(batch[0], revision)
   const request = { InstanceId: id, ...first, OtherKeys, ImportId: batch[0]?.importId, BasedOn }
-  const { Imported, Revision } = await patiently('SetEtcdKey', request, signal)
+  const { Imported, Revision } = await callUnlessStopped('SetEtcdKey', request, signal)
   return {
     changed: batch.filter((step) => Imported?.SkippedKeys.includes(step.key)),
     revision: Math.max(revision, Revision ?? 0),
@@ -174,5 +169,5 @@ export async function write(id: string, batch: Step[], revision: number, signal:
 /** Fails if the history that the steps were written to has been replaced, or is about to be. */
 export async function confirm(id: string, [step]: Step[], revision: number, signal: AbortSignal) {
   const BasedOn = reached(step, revision)
-  if (step && BasedOn) await patiently('DescribeEtcdKeys', { InstanceId: id, Key: step.key, BasedOn }, signal)
+  if (step && BasedOn) await callUnlessStopped('DescribeEtcdKeys', { InstanceId: id, Key: step.key, BasedOn }, signal)
 }

@@ -13,7 +13,6 @@ export interface Backups {
   snapshots: Snapshot[]
   policies: Policy[]
   total: number
-  deletedWithInstance: boolean
   /** What the owner has to know about a recent restore. */
   restoreNotes: string[]
 }
@@ -27,7 +26,6 @@ async function backupsOf(id: string, page: number, signal: AbortSignal): Promise
     snapshots: answer.Backups,
     policies: answer.Policies,
     total: answer.TotalCount,
-    deletedWithInstance: answer.DeletedWithInstance === true,
     restoreNotes: answer.RestoreNotes,
   }
 }

@@ -190,12 +190,15 @@ action! {
     /// Deletes an instance with its members. First a verified snapshot gets every acknowledged write. If none is possible,
     /// one member's data is quarantined, and the last step of the task says so. Both expire after the server's
     /// `recovery.quarantine_days`. Earlier backups are kept. With EnableDeleteCos, nothing is kept. The request is refused
-    /// while deletion protection is on.
+    /// while deletion protection is on, unless it has OverrideProtection. A dry run says what would be kept.
     changes DeleteEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
         states: RECORDS except [Migrating, Releasing],
-        effects: [DELETES_BACKUPS by ["InstanceId"], TAKES_SNAPSHOT by ["FinalSnapshotName"]],
+        effects: [
+            DELETES_BACKUPS by ["InstanceId"], TAKES_SNAPSHOT by ["FinalSnapshotName"],
+            OVERRIDES_PROTECTION by ["OverrideProtection"],
+        ],
         extension: true,
         errors: [
             FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
@@ -214,6 +217,9 @@ action! {
             /// in progress, the request fails with `ResourceUnavailable`: repeat it with the same name. Later writes get
             /// a further snapshot, which does not expire either. If one of them fails, the instance keeps running.
             "FinalSnapshotName" final_snapshot_name: Option<String> => length(1, 128), example("final");
+            /// Deletes the instance although deletion protection is on. The protection stays on if the deletion is refused
+            /// or withdrawn. Default: false.
+            "OverrideProtection" override_protection: Option<bool> => example("false");
         }
         response: DeleteEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,

@@ -1,5 +1,7 @@
 //! Actions that read and edit the keys and leases of a cluster. All are extensions.
 
+use crate::limits::{MAX_IMPORT_KEYS, MAX_KEY_BYTES, MAX_VALUE_BYTES, encoded};
+
 use crate::structures::{
     EtcdImportedKeys, EtcdKey, EtcdKeyBasis, EtcdKeyDeletion, EtcdKeyRange, EtcdKeyWrite, EtcdLease,
 };
@@ -97,9 +99,9 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The base64-encoded key, at most 4096 characters.
-            "Key" key: String => length(1, 4096), key_name(), example("L2E=");
+            "Key" key: String => length(1, encoded(MAX_KEY_BYTES)), key_name(), example("L2E=");
             /// The base64-encoded value, at most 64 KiB before encoding.
-            "Content" content: String => length(0, 87_384), sensitive(), example("MQ==");
+            "Content" content: String => length(0, encoded(MAX_VALUE_BYTES)), sensitive(), example("MQ==");
             /// The ModRevision that the key had when you read it. Pass 0 to create a key that must not exist yet.
             /// Required unless Unconditional is true.
             "ModRevision" mod_revision: Option<u64> => example("0");
@@ -111,7 +113,7 @@ action! {
             "TtlSeconds" ttl_seconds: Option<u64> => range(1, 9_000_000_000), example("60");
             /// Up to 63 other keys to write in the same transaction. If any key has changed, none is written. Cannot be
             /// combined with Unconditional. With ImportId, up to 1999.
-            "OtherKeys" other_keys: Option<Vec<EtcdKeyWrite>> => items(0, 1999);
+            "OtherKeys" other_keys: Option<Vec<EtcdKeyWrite>> => items(0, MAX_IMPORT_KEYS - 1);
             /// A random number, 1 to 4,294,967,295, that all requests of one import share. History lists them as one
             /// change. The keys are written in several transactions, and one that has changed is skipped. Requires
             /// ModRevision.
@@ -150,7 +152,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The base64-encoded key, at most 4096 characters. It is empty only with AllKeys.
-            "Key" key: String => length(0, 4096), key_name(), example("L2E=");
+            "Key" key: String => length(0, encoded(MAX_KEY_BYTES)), key_name(), example("L2E=");
             /// The ModRevision that the key had when you read it. With AsPrefix, the Revision at which you listed the keys.
             /// Required unless Unconditional is true.
             "ModRevision" mod_revision: Option<u64> => example("2");
@@ -162,7 +164,7 @@ action! {
             /// Deletes every key of a hosted instance. Requires AsPrefix and an empty Key. Default: false.
             "AllKeys" all_keys: Option<bool> => example("false");
             /// Up to 1999 other keys to delete. Requires ImportId.
-            "OtherKeys" other_keys: Option<Vec<EtcdKeyDeletion>> => items(0, 1999);
+            "OtherKeys" other_keys: Option<Vec<EtcdKeyDeletion>> => items(0, MAX_IMPORT_KEYS - 1);
             /// Makes the deletions part of this import, as in SetEtcdKey. Requires a ModRevision above 0, and cannot be
             /// combined with AsPrefix.
             "ImportId" import_id: Option<u64> => range(1, 4_294_967_295), example("7");
@@ -200,7 +202,7 @@ action! {
             /// The import, as in SetEtcdKey. Only the user who began it can add to it.
             "ImportId" import_id: u64 => range(1, 4_294_967_295), example("7");
             /// Up to 2000 revisions.
-            "Revisions" revisions: Option<Vec<u64>> => items(0, 2000), range(2, 9_223_372_036_854_775_807), example("[2]");
+            "Revisions" revisions: Option<Vec<u64>> => items(0, MAX_IMPORT_KEYS), range(2, 9_223_372_036_854_775_807), example("[2]");
             /// Number of keys that they created, 0 to 2000. Default: 0.
             "CreatedCount" created_count: Option<u64> => range(0, 2000), example("1");
             /// Number of keys that they updated, 0 to 2000. Default: 0.

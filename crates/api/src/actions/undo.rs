@@ -1,5 +1,8 @@
 //! Actions that preview and apply an undo of changes to keys.
 
+use cetcd_text::CommandLine;
+
+use crate::limits::MAX_UNDO_CHANGES;
 use crate::structures::{EtcdKeyBasis, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary};
 
 /// The checks that `Allow` can override.
@@ -63,7 +66,7 @@ action! {
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
             "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
             /// Reverts these changes of DescribeEtcdChanges. Key, Prefix, Namespace and Object then narrow them.
-            "ChangeIds" change_ids: Option<Vec<String>> => items(0, 100), length(1, 512), key_name(), example("[\"shop@612-630\"]");
+            "ChangeIds" change_ids: Option<Vec<String>> => items(0, MAX_UNDO_CHANGES), length(1, 512), key_name(), example("[\"shop@612-630\"]");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
             "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
             /// Only creates missing keys, and removes deletion marks. Default: false.
@@ -149,7 +152,7 @@ action! {
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
             "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
             /// Reverts these changes of DescribeEtcdChanges. Key, Prefix, Namespace and Object then narrow them.
-            "ChangeIds" change_ids: Option<Vec<String>> => items(0, 100), length(1, 512), key_name(), example("[\"shop@612-630\"]");
+            "ChangeIds" change_ids: Option<Vec<String>> => items(0, MAX_UNDO_CHANGES), length(1, 512), key_name(), example("[\"shop@612-630\"]");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
             "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
             /// Only creates missing keys, and removes deletion marks. Default: false.
@@ -193,33 +196,28 @@ action! {
 }
 
 impl UndoEtcdKeysRequest {
-    /// The command that previews and applies the same undo. `quote` makes one word for a shell.
-    pub fn to_command_line(&self, quote: fn(&str) -> String) -> String {
-        // A key that starts with a dash would be taken for an option.
-        let key =
-            |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
-        let valued = |flag: &str, value: Option<&String>| value.map(|value| format!("--{flag} {}", quote(value)));
-        let switch = |flag: &str, value: Option<bool>| (value == Some(true)).then(|| format!("--{flag}"));
+    /// The command that previews and applies the same undo.
+    pub fn to_command_line(&self) -> CommandLine {
+        // Keys are escaped, so a leading dash can be too. That lets a user append a flag.
+        let key = |key: &String| key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}"));
         let changes = self.change_ids.as_deref().unwrap_or_default();
         let implies_deleted = changes.is_empty() && (self.namespace.is_some() || self.object.is_some());
-        let mut words = vec![
-            Some(format!("cetcd undo {}", quote(&self.instance_id))),
-            self.key.as_ref().map(key),
-            self.prefix.as_ref().map(|prefix| format!("--prefix {}", key(prefix))),
-            valued("namespace", self.namespace.as_ref()),
-            valued("object", self.object.as_ref()),
-            switch("deleted", self.only_deleted.filter(|_| !implies_deleted)),
-            valued("from-snapshot", self.snapshot_name.as_ref()),
-            changes.is_empty().then(|| format!("--to {}", self.revision)),
-            valued("timeline", self.timeline.as_ref()),
-            switch("keep-new", self.keep_new),
-            switch("drop-leases", self.drop_leases),
-        ];
-        let change = |id: &String| format!("--change{}{}", if id.starts_with('-') { '=' } else { ' ' }, quote(id));
-        words.extend(changes.iter().map(change).map(Some));
-        words.extend(self.exclude.iter().flatten().map(|pattern| valued("exclude", Some(pattern))));
-        words.extend(self.allow.iter().flatten().map(|reason| valued("allow", Some(reason))));
-        words.push(self.reverse.map(|revision| format!("--reverse {revision}")));
-        words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+
+        let command = CommandLine::new("undo").argument(&self.instance_id);
+        let command = self.key.iter().map(key).fold(command, CommandLine::argument);
+        command
+            .options("--prefix", self.prefix.as_ref().map(key))
+            .options("--namespace", &self.namespace)
+            .options("--object", &self.object)
+            .flag_if("--deleted", self.only_deleted == Some(true) && !implies_deleted)
+            .options("--from-snapshot", &self.snapshot_name)
+            .options("--to", changes.is_empty().then_some(self.revision))
+            .options("--timeline", &self.timeline)
+            .flag_if("--keep-new", self.keep_new == Some(true))
+            .flag_if("--drop-leases", self.drop_leases == Some(true))
+            .options("--change", changes)
+            .options("--exclude", self.exclude.iter().flatten())
+            .options("--allow", self.allow.iter().flatten())
+            .options("--reverse", self.reverse)
     }
 }

@@ -1,5 +1,7 @@
 //! Structures for the actions that inspect an instance. All are extensions.
 
+use crate::limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES, encoded};
+
 use crate::values::StepState;
 
 structure! {
@@ -182,9 +184,9 @@ structure! {
     /// A key to write if it is unchanged. This structure is a cetcd extension.
     in EtcdKeyWrite {
         /// The base64-encoded key, at most 4096 characters.
-        "Key" key: String => length(1, 4096), key_name(), example("L2I=");
+        "Key" key: String => length(1, encoded(MAX_KEY_BYTES)), key_name(), example("L2I=");
         /// The base64-encoded value, at most 64 KiB before encoding.
-        "Content" content: String => length(0, 87_384), sensitive(), example("MQ==");
+        "Content" content: String => length(0, encoded(MAX_VALUE_BYTES)), sensitive(), example("MQ==");
         /// The ModRevision that the key had when you read it, or 0 if it must not exist yet.
         "ModRevision" mod_revision: u64 => example("0");
     }
@@ -194,7 +196,7 @@ structure! {
     /// A key to delete. This structure is a cetcd extension.
     in EtcdKeyDeletion {
         /// The base64-encoded key, at most 4096 characters.
-        "Key" key: String => length(1, 4096), key_name(), example("L2I=");
+        "Key" key: String => length(1, encoded(MAX_KEY_BYTES)), key_name(), example("L2I=");
         /// The ModRevision that the key had when you read it.
         "ModRevision" mod_revision: u64 => range(1, 9_223_372_036_854_775_807), example("2");
     }

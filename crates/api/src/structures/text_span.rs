@@ -6,14 +6,15 @@ structure! {
     /// A part of a message that a client may present in its own way. Errors have these in `Error.Spans`. This structure
     /// is a cetcd extension.
     out EtcdTextSpan {
-        /// `parameter`, `flag` (a parameter's flag, after that parameter), `number`, `time`, `sentence`, or a step's
-        /// `phrase` or `remark`. Later releases may add values.
+        /// `parameter`, `flag` (a parameter's flag, after that parameter), `number`, `time`, `sentence`, a dry run's
+        /// `outcome`, or a step's `phrase` or `remark`. Later releases may add values.
         "Kind" kind: String => example("time");
         /// Number of Unicode code points before the part.
         "Start" start: u64 => example("27");
         /// Number of Unicode code points up to the end of the part.
         "End" end: u64 => example("47");
-        /// The parameter's path, the flag, the number, or the time in RFC 3339. Empty for other kinds.
+        /// The parameter's path, the flag, the number, the time in RFC 3339, or the outcome's name. Empty for other
+        /// kinds.
         "Value" value: String => example("2026-11-23T10:00:00Z");
     }
 }
@@ -29,6 +30,8 @@ impl EtcdTextSpan {
     pub const TIME: &str = "time";
     /// One fact of a reason.
     pub const SENTENCE: &str = "sentence";
+    /// The sentences in which a dry run says what the request would do.
+    pub const OUTCOME: &str = "outcome";
     /// The words that name a step.
     pub const PHRASE: &str = "phrase";
     /// Words about a step that only callers of the API need.

@@ -102,6 +102,10 @@ pub struct FakeStorage;
 
 #[async_trait]
 impl Backups for FakeStorage {
+    fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn take_snapshot(&self, _: &Snapshot, from: &Source) -> Result<TakenSnapshot, BackupError> {
         let contents = Contents {
             version: VERSION,
@@ -168,6 +172,10 @@ impl Backups for FakeStorage {
 
 #[async_trait]
 impl BackupStorage for FakeStorage {
+    async fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn list(&self, _: &InstanceId, _: Option<&str>) -> Result<Vec<Snapshot>, cetcd_service::ListingError> {
         Ok(Vec::new())
     }

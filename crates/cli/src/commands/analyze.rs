@@ -13,12 +13,12 @@ use cetcd_api::{
     actions::{CreateEtcdSnapshotRequest, DescribeEtcdKeyspaceRequest},
     structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceRow, EtcdSpaceTable},
 };
-use cetcd_core::base::shell::quote;
 use cetcd_etcd::{
     keyspace::{self, Analysis, Options, Report, ScanControl},
     snapshot_file::find_database_in,
 };
 use cetcd_service::{keyspace_options, to_api_keyspace};
+use cetcd_text::command;
 use serde_json::{Value, json};
 
 use crate::{
@@ -144,8 +144,8 @@ fn analyze_instance(
     if looks_like_file {
         inform!(
             ui,
-            "note: {id} is taken as an instance. To analyze the file, run `cetcd analyze --file {}`",
-            quote(&id)
+            "note: {id} is taken as an instance. To analyze the file, run `{}`",
+            command!("analyze"; "--file" = id)
         );
     }
     names::include_deleted(client, &id)?;
@@ -169,8 +169,8 @@ fn analyze_instance(
         })?;
         inform!(
             ui,
-            "{id}: taking snapshot {name}. To remove it later, run `cetcd snapshot delete {} {name}`",
-            quote(&id)
+            "{id}: taking snapshot {name}. To remove it later, run `{}`",
+            command!("snapshot delete", id, name)
         );
     }
 
@@ -186,10 +186,10 @@ fn analyze_instance(
         request.snapshot_name = Some(name.clone());
         progress.show_with(&format!("The analysis is {}", reply.state), &format!(", {}%", reply.percent));
         Ok(Poll::Pending(format!(
-            "the analysis of {name} is still {} after {} s. Check the snapshot with `cetcd snapshot list {}`, or raise --timeout",
+            "the analysis of {name} is still {} after {} s. Check the snapshot with `{}`, or raise --timeout",
             reply.state,
             analyze.timeout,
-            quote(&id)
+            command!("snapshot list", id)
         )))
     })
 }

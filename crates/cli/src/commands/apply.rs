@@ -29,7 +29,8 @@ use cetcd_api::{
     structures::Etcd,
 };
 use cetcd_client::{Document, Reply};
-use cetcd_core::{InstanceId, base::shell::quote, desired::external::VPC_ID};
+use cetcd_core::{InstanceId, desired::external::VPC_ID};
+use cetcd_text::command;
 pub use cetcd_text::yaml as syntax;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -48,7 +49,7 @@ use crate::{
     commands::upgrade::warn_about_upgrade,
     declaration::{Examples, Rare, Refusals},
     exit, names,
-    output::{Format, Ui, inform, text},
+    output::{Format, Ui, excerpt, inform, text},
 };
 
 const CREATE_FIELDS: <CreateEtcdInstanceRequest as Record>::Fields = CreateEtcdInstanceRequest::FIELD;
@@ -261,8 +262,8 @@ fn check_manifest(client: &Client, apply: &Input) -> Result<(Vec<CheckedDocument
         let checked = if let Some(index) = found {
             let Etcd { name, instance_id, .. } = existing[*index];
             let is_clear = uses[name.as_str()] == 1 && !name.starts_with('-') && InstanceId::parse(name).is_none();
-            let name = quote(if is_clear { name } else { instance_id });
-            check_existing(client, &desired, &instances[*index], &name, apply.update_networks)
+            let name = if is_clear { name } else { instance_id };
+            check_existing(client, &desired, &instances[*index], name, apply.update_networks)
         } else if desired.document[CREATE_FIELDS.vpc_id.name] == VPC_ID {
             bail!(
                 "nothing was changed: {name} (line {line}) is an external cluster, which `apply` cannot create. Run \
@@ -406,7 +407,7 @@ fn check_existing(
     let ui = client.ui();
     let (id, document) = (&instance.instance_id, &desired.document);
     if crate::external::is_external(instance) {
-        inform!(ui, "{id}: skipped, because it is an external cluster.");
+        inform!(ui, "{}: skipped, because it is an external cluster.", excerpt(name));
         let mut plan = Plan::default();
         Comparison { client, id, name, found: &mut plan.unapplied }.compare_attached(document, instance)?;
         return Ok((Target::Existing(id.clone()), plan));
@@ -414,7 +415,8 @@ fn check_existing(
     let mut in_force = current_settings(client, instance)?;
     ensure!(
         in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
-        "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
+        "another change is in progress. Wait for it with `{}`",
+        command!("wait", id; "--for" = "task")
     );
 
     let mut unapplied = Unapplied::default();

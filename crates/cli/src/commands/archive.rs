@@ -7,7 +7,7 @@ use cetcd_api::actions::{
     DeleteEtcdArchiveRequest, DescribeEtcdArchiveRequest, DisableEtcdArchiveRequest, EnableEtcdArchiveRequest,
     VerifyEtcdArchiveRequest,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::{
     Global,
@@ -100,7 +100,12 @@ pub fn await_start_of_new_instance(client: &Client, id: &str, timeout: Duration)
             inform!(ui, "note: {}", one_line(&archive.message));
         }
     } else if let Err(error) = await_archiving(client, id, timeout) {
-        inform!(ui, "warning: the writes of {id} are not archived yet: {}", one_line(&format!("{error:#}")));
+        inform!(
+            ui,
+            "warning: the writes of {} are not archived yet: {}",
+            ui.name_of(id),
+            one_line(&format!("{error:#}"))
+        );
     }
 }
 
@@ -155,7 +160,7 @@ pub fn run(global: &Global, command: &Archive) -> Result<()> {
 /// Returns once new writes are being archived.
 pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
     let ui = client.ui();
-    let next = format!("cetcd keeps trying; see `cetcd archive status {}`", quote(id));
+    let next = format!("cetcd keeps trying; see `{}`", command!("archive status", id));
     let mut failing_since = None;
     inform!(ui, "Waiting for a base snapshot and the first archived entries.");
 
@@ -166,14 +171,15 @@ pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<(
             "archiving" => {
                 inform!(
                     ui,
-                    "{id} is being archived. The earliest restorable time is {}.",
+                    "{} is being archived. The earliest restorable time is {}.",
+                    ui.name_of(id),
                     ui.format_precise_time(&archive.earliest)
                 );
                 print_limits(ui, archive.limits.as_deref());
                 return Ok(Poll::Done(()));
             }
             "idle" => {
-                inform!(ui, "{id} is hibernated. Archiving starts when it wakes.");
+                inform!(ui, "{} is hibernated. Archiving starts when it wakes.", ui.name_of(id));
                 return Ok(Poll::Done(()));
             }
             "disabled" | "stopping" | "deleting" => bail!("the archive was turned off again"),
@@ -203,7 +209,7 @@ fn print_limits(ui: &Ui, limits: Option<&[String]>) {
 /// Returns once the archiver has stopped.
 pub fn await_stop(client: &Client, id: &str, timeout: Duration) -> Result<()> {
     let next =
-        format!("Archiving stops once the earlier writes are uploaded; see `cetcd archive status {}`", quote(id));
+        format!("Archiving stops once the earlier writes are uploaded; see `{}`", command!("archive status", id));
     let mut failing_since = None;
 
     poll_until(client, WaitLimit::new(timeout).with_interval(POLL_INTERVAL), |_| {
@@ -240,15 +246,14 @@ fn status(client: &Client, id: &str) -> Result<()> {
         {
             return say!(
                 ui,
-                "No archive of this deleted instance is recorded. `cetcd snapshot restore {} --at latest --new NAME` also \
-                 searches backup storage for one.",
-                quote(id)
+                "No archive of this deleted instance is recorded. `{}` also searches backup storage for one.",
+                command!("snapshot restore", id; "--at" = "latest", "--new" = "NAME")
             );
         }
         if !archive.message.is_empty() {
             return say!(ui, "{}", one_line(&archive.message));
         }
-        return say!(ui, "The archive is turned off. Turn it on with `cetcd archive enable {}`.", quote(id));
+        return say!(ui, "The archive is turned off. Turn it on with `{}`.", command!("archive enable", id));
     }
     let outcome = if archive.test_error.is_empty() { "passed" } else { "failed" };
     let lines = [

@@ -40,7 +40,7 @@ pub fn run(global: &Global, wanted: &Assign) -> Result<()> {
              The instance then gets that resource's version, size and disk size."
         );
     } else {
-        inform!(ui, "{id} belongs to no namespace. Existing certificates and passwords stay valid.");
+        inform!(ui, "{} belongs to no namespace. Existing certificates and passwords stay valid.", ui.name_of(&id));
     }
     Ok(())
 }

@@ -7,14 +7,11 @@ use cetcd_api::{
     actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
     values::AlarmType,
 };
-use cetcd_core::{
-    base::shell::quote,
-    desired::external::{FIRST_SNAPSHOT, LABEL},
-};
+use cetcd_core::desired::external::{FIRST_SNAPSHOT, LABEL};
+use cetcd_text::command;
 
 use crate::{
     Global,
-    address::command_prefix,
     change::{Wait, request_and_wait},
     client::Client,
     context::non_empty_env_var,
@@ -151,8 +148,11 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
             super::data_loss::warn_about_watches(ui);
         }
         if ends_upkeep {
-            let name = quote(&attach.name);
-            inform!(ui, "Automatic defragmentation is off. `cetcd settings {name} --auto-defrag on` allows it again.");
+            inform!(
+                ui,
+                "Automatic defragmentation is off. `{}` allows it again.",
+                command!("settings", attach.name; "--auto-defrag" = "on")
+            );
         }
         match attach.allow_keys {
             Some(access) => key_access::set(client, &attach.name, access)?,
@@ -200,7 +200,7 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
         await_first_snapshot(client, id)
     );
     super::archive::await_start_of_new_instance(client, id, FIRST_BASE_TIMEOUT);
-    inform!(ui, "Next: {} status {id}", command_prefix());
+    inform!(ui, "Next: {}", ui.command(command!("status", id)));
     Ok(())
 }
 
@@ -212,7 +212,7 @@ fn warn_about_endpoints(ui: &Ui, failed: Option<&[String]>) {
 
 /// Waits a while for the first snapshot, and describes its state.
 fn await_first_snapshot(client: &Client, id: &str) -> String {
-    let list = format!("{} snapshot list {id}", command_prefix());
+    let list = command!("snapshot list", id);
     let described = poll_until(client, WaitLimit::new(FIRST_CHECK_TIMEOUT), |_| {
         let snapshot = crate::backups::get_by_name(client, id, FIRST_SNAPSHOT)?;
         Ok(match (snapshot.revision, &snapshot.failed_msg) {

@@ -10,10 +10,8 @@ use cetcd_api::{
     actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest},
     values::ClientAuth,
 };
-use cetcd_core::{
-    base::shell::quote,
-    report::{condition::ConditionKind, suggestion::Suggestion},
-};
+use cetcd_core::report::{condition::ConditionKind, suggestion::Suggestion};
+use cetcd_text::command;
 use clap::Subcommand;
 use secrecy::{ExposeSecret, SecretString};
 
@@ -118,9 +116,9 @@ fn enable(client: &Client, id: &str, source: &Source, wait: &Wait) -> Result<()>
     if has_certificates {
         inform!(
             ui,
-            "Clients of etcd's JSON gateway, such as Patroni, now need a certificate without a user name. Issue one \
-             with `cetcd credentials issue {}`.",
-            quote(id)
+            "Clients of etcd's JSON gateway, such as Patroni, now need a certificate without a user name. \
+             Issue one with `{}`.",
+            command!("credentials issue", id)
         );
     } else {
         inform!(ui, "Clients now need a user and a password.");
@@ -148,9 +146,9 @@ fn set_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Resu
     if status::is_enabled(client, id) == Some(true) {
         inform!(
             ui,
-            "A new password locks out the clients that log in as root with the old one, at once. To avoid an outage, \
-             first give each of them its own user with `cetcd auth grant {} NAME --write-prefix PREFIX --out DIR`.",
-            quote(id)
+            "A new password locks out the clients that log in as root with the old one, at once. To avoid an \
+             outage, first give each of them its own user with `{}`.",
+            command!("auth grant", id, "NAME"; "--write-prefix" = "PREFIX", "--out" = "DIR")
         );
     }
     let is_inherited = !source.password_stdin && source.read_without_prompt(ui)?.is_some();

@@ -1,17 +1,19 @@
 //! `cetcd context`: manages saved contexts, each of which has an API endpoint and a key pair.
 
 use anyhow::{Context as _, Result, ensure};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use serde_json::{Value, json};
 
 use crate::{
     Global, connect,
     context::{Context, Saved, unknown_context_message},
-    output::inform,
+    declaration::Works,
+    output::{inform, target::Reach},
 };
 
 /// Save connections to cetcd servers and switch between them
 #[derive(Debug, Clone, clap::Subcommand)]
+#[command(add = Works(Reach::Contexts))]
 pub enum Contexts {
     /// Test the current API address and key pair (from flags, environment or data directory) and save them as a context
     Add {
@@ -40,17 +42,17 @@ pub fn run(global: &Global, command: &Contexts) -> Result<()> {
         Contexts::Add { name } => {
             ensure!(
                 !saved.contexts.contains_key(&name),
-                "context {name} already exists. Remove it first with `cetcd context delete {}`",
-                quote(&name)
+                "context {name} already exists. Remove it first with `{}`",
+                command!("context delete", name)
             );
             let mut context = Context::from_flags_and_env(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
             connect::test_credentials(&context, global)?;
             inform!(
                 ui,
-                "Added context {name} for {}. Make it the default with `cetcd context use {}`.",
+                "Added context {name} for {}. Make it the default with `{}`.",
                 context.endpoint,
-                quote(&name)
+                command!("context use", name)
             );
             saved.contexts.insert(name, context);
         }

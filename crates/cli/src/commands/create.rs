@@ -11,13 +11,14 @@ use cetcd_api::{
     values::StepState,
 };
 use cetcd_client::{Document, Reply};
+use cetcd_text::command;
 use ipnet::IpNet;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Map;
 
 use crate::{
     Global,
-    address::{self, Addresses},
+    address::Addresses,
     ca_files::CaFiles,
     client::Client,
     client_needs,
@@ -118,7 +119,7 @@ pub fn run(global: &Global, create: &Create) -> Result<()> {
     }
     if !create.no_wait {
         await_creation(client, id, Duration::from_secs(create.timeout))?;
-        inform!(ui, "{id} is running after {:.1} s", began.elapsed().as_secs_f64());
+        inform!(ui, "{} is running after {:.1} s", ui.name_of(id), began.elapsed().as_secs_f64());
         super::archive::await_start_of_new_instance(client, id, Duration::from_secs(create.timeout));
     }
     match ui.format {
@@ -126,7 +127,7 @@ pub fn run(global: &Global, create: &Create) -> Result<()> {
         Format::Json | Format::Yaml | Format::Name => ui.print_data(answer.json())?,
     }
     if create.no_wait {
-        inform!(ui, "Next: {} wait {id} --for running", address::command_prefix());
+        inform!(ui, "Next: {}", ui.command(command!("wait", id; "--for" = "running")));
         return Ok(());
     }
     // The instance exists, so a failed lookup must not make a script create it again.
@@ -134,9 +135,9 @@ pub fn run(global: &Global, create: &Create) -> Result<()> {
     match addresses.and_then(|addresses| Ok((addresses, client_needs::fetch_client_auth(client, id)?))) {
         Ok((addresses, auth)) => {
             create.clients.warn_if_key_access_denied(client, id);
-            inform!(ui, "\n{}", client_auth::connection_instructions(id, auth, &addresses));
+            inform!(ui, "\n{}", client_auth::connection_instructions(ui, id, auth, &addresses));
         }
-        Err(error) => inform!(ui, "warning: cannot look up the endpoint of {id}: {error:#}"),
+        Err(error) => inform!(ui, "warning: cannot look up the endpoint of {}: {error:#}", ui.name_of(id)),
     }
     Ok(())
 }
@@ -252,7 +253,7 @@ fn newest_installed_version(client: &Client) -> Result<String> {
 /// Shows the steps of a creation until all have succeeded.
 pub fn await_creation(client: &Client, id: &str, limit: Duration) -> Result<()> {
     let ui = client.ui();
-    match ui.with_names(id) {
+    match ui.name_of(id) {
         name if name == id => inform!(ui, "Creating {id}"),
         name => inform!(ui, "Creating {name} ({id})"),
     }
@@ -268,7 +269,7 @@ pub fn await_creation(client: &Client, id: &str, limit: Duration) -> Result<()> 
         if steps.iter().any(|step| step.life_state == StepState::Failed)
             && let Some(task) = crate::change::tasks(client, id)?.first().filter(|task| task.life_state == "failed")
         {
-            bail!("cannot create {id}. {}", crate::change::describe_task_error(client, task)?);
+            bail!("cannot create {}. {}", ui.name_of(id), crate::change::describe_task_error(client, task)?);
         }
 
         let stuck = steps.iter().find(|step| step.life_state != StepState::Success);

@@ -19,7 +19,7 @@ use cetcd_api::{
     values::ClientAuth,
 };
 use cetcd_client::Reply;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 pub use self::{
     owner::Owner,
@@ -310,9 +310,9 @@ fn revoke(client: &Client, id: &str, serial: &str) -> Result<()> {
     }
     ensure!(
         answer.state == "revoked",
-        "the revocation is saved, but members of {id} may still accept the certificate. cetcd keeps trying. Check \
-         `cetcd status {}`, then run this command again to confirm the revocation",
-        quote(id)
+        "the revocation is saved, but members of {id} may still accept the certificate. cetcd keeps trying. \
+         Check `{}`, then run this command again to confirm the revocation",
+        command!("status", id)
     );
     if answer.connections_end_by.is_none() {
         crate::open_connections::report(ui, id, answer.open_connections);

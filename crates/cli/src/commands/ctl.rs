@@ -9,6 +9,7 @@ use cetcd_api::{structures::Etcd, values::ClientAuth};
 use cetcd_client::Reply;
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::versions::Installer;
+use cetcd_text::command;
 use secrecy::ExposeSecret;
 
 use super::{auth, credentials};
@@ -64,9 +65,10 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<()> {
     let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
     let etcdctl = etcdctl.with_context(|| {
         format!(
-            "etcdctl {version} is not installed on this machine. Create a bundle on a connected machine with `cetcd \
-             versions export BUNDLE {version}` and install it with `{}`, or set CETCD_ETCD_VERSIONS_DIR to a directory \
-             that has it. `cetcd kv` reads and writes keys without etcdctl",
+            "etcdctl {version} is not installed on this machine. Create a bundle on a connected machine with \
+             `{}` and install it with `{}`, or set CETCD_ETCD_VERSIONS_DIR to a directory that has it. \
+             `cetcd kv` reads and writes keys without etcdctl",
+            command!("versions export", "BUNDLE", version),
             cetcd_etcd::import_command()
         )
     })?;
@@ -146,14 +148,14 @@ pub fn connectable_instance(client: &Client, id: &str) -> Result<Reply<Etcd>> {
 pub fn require_connectable(id: &str, instance: Reply<Etcd>) -> Result<Reply<Etcd>> {
     anyhow::ensure!(
         instance.status != "hibernated",
-        "{id} is hibernated. Wake it first: `cetcd wake {}`",
-        instance.instance_id
+        "{id} is hibernated. Wake it first: `{}`",
+        command!("wake", instance.instance_id)
     );
     anyhow::ensure!(
         !crate::external::is_external(&instance),
-        "{id} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own. `cetcd kv` \
-         can list, get, put and delete its keys after `cetcd settings {} --allow-keys write`",
-        instance.instance_id
+        "{id} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your \
+         own. `cetcd kv` can list, get, put and delete its keys after `{}`",
+        command!("settings", instance.instance_id; "--allow-keys" = "write")
     );
     Ok(instance)
 }

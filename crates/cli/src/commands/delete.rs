@@ -5,18 +5,16 @@ use std::time::Instant;
 use anyhow::Result;
 use cetcd_api::{
     Code,
-    actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdDeletedInstancesRequest,
-        DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
-    },
-    structures::{Etcd, EtcdDeletedInstance},
+    actions::{DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdDeletedInstancesRequest},
+    structures::EtcdDeletedInstance,
 };
+use cetcd_text::command;
 
 use crate::{
-    Global, address, change,
+    Global, change,
     client::{Client, Error, is_refusal, single_filter},
-    confirm::{self, BackupSummary},
-    declaration::{Common, Examples, InstanceName, Rare},
+    confirm,
+    declaration::{Common, Examples, InstanceName, Parameters, Rare},
     external::is_external,
     output::{Ui, inform, one_line},
     steps,
@@ -42,8 +40,8 @@ pub struct Delete {
     /// Take no final snapshot. Writes that no backup has are lost
     #[arg(long, conflicts_with = "final_snapshot")]
     no_final_snapshot: bool,
-    /// Turn off deletion protection first
-    #[arg(long)]
+    /// Delete it although it is protected. It stays protected if the deletion is refused
+    #[arg(long, add = Parameters(&["OverrideProtection"]))]
     unprotect: bool,
     /// Like --no-final-snapshot, also for an instance that is hibernated or whose migration is still finishing
     #[arg(long, add = Rare)]
@@ -63,7 +61,7 @@ pub fn delete(global: &Global, delete: &Delete) -> Result<()> {
     // A caller may be allowed to delete an instance without being allowed to describe it.
     let instance = client.instance(&delete.id).ok();
     let is_detached = instance.as_deref().is_some_and(is_external);
-    confirm_and_request(client, delete, instance.as_deref())?;
+    confirm_and_request(client, delete)?;
     if delete.no_wait {
         return Ok(());
     }
@@ -75,7 +73,7 @@ pub fn delete(global: &Global, delete: &Delete) -> Result<()> {
         Err(error) => Err(error),
         Ok(current) => {
             if current.status != "deleting" {
-                fail_if_withdrawn(client, delete, instance.as_deref())?;
+                fail_if_withdrawn(client, &delete.id)?;
             }
             progress.show("deleting");
             Ok(Poll::Pending(format!(
@@ -103,20 +101,16 @@ pub fn delete(global: &Global, delete: &Delete) -> Result<()> {
 }
 
 /// Fails if the service has withdrawn the deletion, because it could not save the writes after the final snapshot.
-fn fail_if_withdrawn(client: &Client, delete: &Delete, before: Option<&Etcd>) -> Result<()> {
-    let tasks = change::tasks(client, &delete.id)?;
+fn fail_if_withdrawn(client: &Client, id: &str) -> Result<()> {
+    let tasks = change::tasks(client, id)?;
     let deletion = tasks.iter().find(|task| task.task_type == "delete_instance");
     let Some(failed) = deletion.filter(|task| task.life_state == "failed") else { return Ok(()) };
-
-    if delete.unprotect && before.is_some_and(|instance| instance.deletion_protection == Some(true)) {
-        client.call(&EnableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
-    }
     anyhow::bail!("{}", change::describe_task_error(client, failed)?)
 }
 
 /// Prints the commands that import the quarantined data of a deleted instance.
 pub(super) fn print_quarantine_steps(ui: &Ui, kept: &EtcdDeletedInstance) {
-    let steps: Vec<_> = kept.quarantine_steps.iter().flatten().map(|step| one_line(step)).collect();
+    let steps: Vec<_> = kept.quarantine_steps.iter().flatten().map(|step| one_line(&ui.command(step))).collect();
     if !steps.is_empty() {
         inform!(
             ui,
@@ -147,40 +141,27 @@ fn report_kept_data(ui: &Ui, kept: Option<&EtcdDeletedInstance>) {
         confirm::print_wrapped(ui, step.loss_warning().en.trim_start());
     }
     let time = ui.format_time(kept.last_backup_at.as_deref().unwrap_or_default());
-    let program = address::command_prefix();
-    inform!(
-        ui,
-        "To restore its newest backup, of {time}:\n  {program} restore {} {}",
-        kept.instance_id,
-        step.arguments()
-    );
+    let restore = step.add_arguments(command!("restore", kept.instance_id));
+    inform!(ui, "To restore its newest backup, of {time}:\n  {}", ui.command(restore));
 }
 
-fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<()> {
+fn confirm_and_request(client: &Client, delete: &Delete) -> Result<()> {
     let ui = client.ui();
-    let is_protected = instance.is_some_and(|instance| instance.deletion_protection == Some(true));
     let is_interactive = confirm::is_interactive(client);
     let mut request = DeleteEtcdInstanceRequest {
         instance_id: delete.id.clone(),
         discard_data: delete.discard_data.then_some(true),
+        override_protection: delete.unprotect.then_some(true),
         skip_backup: delete.no_final_snapshot.then_some(true),
         final_snapshot_name: delete
             .final_snapshot
             .then(|| jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string()),
     };
-    // Check with a dry run first, so that the user is not asked to confirm a deletion that will be refused.
-    if is_interactive && delete.unprotect && is_protected {
-        client.check_with_dry_run(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
-    } else if is_interactive {
-        client.check_with_dry_run(&request)?;
-    }
-    if is_interactive {
-        confirm_deletion(client, delete, instance)?;
-    }
-    if delete.unprotect {
-        client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
-    }
+    client.confirm_request(&request)?;
     if let Err(error) = request_deletion(client, &request, delete.timeout) {
+        if let Some(Error::DryRun { warnings: kept }) = error.downcast_ref() {
+            confirm::print_wrapped(ui, &kept.join("\n"));
+        }
         request.final_snapshot_name = None;
         if !delete.final_snapshot || !matches!(error.downcast_ref(), Some(Error::Refused { .. })) {
             return Err(error);
@@ -189,26 +170,11 @@ fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>
         if is_asked && confirm_without_snapshot(ui, &error) {
             return request_deletion(client, &request, delete.timeout);
         }
-        if is_protected && delete.unprotect {
-            client.call(&EnableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
-        }
         return Err(if is_asked { anyhow::anyhow!("{} was not deleted", delete.id) } else { error });
     }
     if let Some(name) = request.final_snapshot_name.filter(|_| !client.is_dry_run()) {
         inform!(ui, "Saved the final snapshot {name}.");
     }
-    Ok(())
-}
-
-fn confirm_deletion(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<()> {
-    let subject = instance.map_or_else(|| delete.id.clone(), confirm::instance_label);
-    let backups = BackupSummary::fetch(client, &delete.id);
-    let saves = delete.final_snapshot || !(delete.no_final_snapshot || delete.discard_data);
-    let loss = confirm::describe_deletion(&subject, instance.is_some_and(is_external), saves, &backups);
-
-    confirm::explain_loss(client, &loss);
-    confirm::require_typed_name(client.ui(), instance.map_or(&delete.id, |instance| &instance.name))?;
-    client.set_confirmed();
     Ok(())
 }
 

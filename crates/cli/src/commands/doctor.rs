@@ -35,13 +35,15 @@ use cetcd_etcd::Installer;
 use cetcd_recovery::StoreCopies;
 use cetcd_store::{Store, ownership, records, state::STORE_FILE};
 use cetcd_store_admin::user;
+use cetcd_text::command;
 use serde_json::{Value, json};
 
 use crate::{
     Exit, Global,
     client::Client,
+    declaration::Works,
     exit,
-    output::{format_bytes, text},
+    output::{format_bytes, target::Reach, text},
     permissions,
 };
 use cetcd_server::{backup_credentials, disks, policies, serve, settings::Settings, state, storage};
@@ -68,6 +70,7 @@ pub struct Doctor {
 
 /// Check this server's clock, disks, limits, store, backups, versions and ports
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Command {
     #[command(flatten)]
     doctor: Doctor,
@@ -425,7 +428,8 @@ async fn archive_warnings(settings: &Settings, store: &dyn Store) -> Result<Vec<
         for version in record.needed_versions() {
             if installer.binaries(&version).is_none() && !images.contains_key(&version) {
                 warnings.push(format!(
-                    "part of the archive of {id} needs etcd {version}, which is not installed; run `cetcd versions add {version}`"
+                    "part of the archive of {id} needs etcd {version}, which is not installed; run `{}`",
+                    command!("versions add", version)
                 ));
             }
         }

@@ -8,6 +8,7 @@ use cetcd_api::{
     values::ClientAuth,
 };
 use cetcd_core::{report::condition::ConditionKind, security::users::ROOT};
+use cetcd_text::command;
 use secrecy::ExposeSecret;
 
 use super::data_loss::failing_condition;
@@ -128,10 +129,10 @@ impl Enforcement {
         await_tasks(client, id, &Wait::at_most(self.timeout), &before)?;
         warn_about_open_watches(client, id);
         if choices.root_password.is_none() {
-            let id = cetcd_core::base::shell::quote(id);
             inform!(
                 client.ui(),
-                "root keeps its password, or has a random one. To choose one, run `cetcd auth password {id}`."
+                "root keeps its password, or has a random one. To choose one, run `{}`.",
+                command!("auth password", id)
             );
         }
         Ok(response)

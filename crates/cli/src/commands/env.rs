@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{auth, credentials, ctl};
 use crate::{
     Global,
-    address::{self, Addresses, Choice},
+    address::{Addresses, Choice},
     client::Client,
     client_needs, confirm, context,
     declaration::{InstanceName, Rare},
@@ -49,7 +49,7 @@ pub fn run(global: &Global, env: &Env) -> Result<()> {
         credentials::confirm_replacing(client, id.as_str(), Some("root"), &dir)?;
     }
     let saved = credentials::write_temporary(client, id.as_str(), endpoint, &dir)?;
-    if saved.files.is_some() && address::command_prefix() != "cetcd" {
+    if saved.files.is_some() && ui.is_sudo() {
         inform!(ui, "Only root can read the files in {}. Run `sudo -E etcdctl`.", dir.display());
     }
     let [ca, cert, key] = saved.files.map_or_default(|files| files.map(|path| Some(path.display().to_string())));

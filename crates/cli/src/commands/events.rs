@@ -30,7 +30,7 @@ pub struct Events {
     #[arg(long, value_name = "TIME", value_parser = crate::moment::timestamp)]
     since: Option<Timestamp>,
     /// Maximum number of events to show [default: 50, or all with --since]
-    #[arg(long, value_parser = crate::values::up_to::<100>)]
+    #[arg(long, short = 'n', value_parser = crate::values::up_to::<100>)]
     limit: Option<u16>,
     /// Print the events oldest first, then keep printing new ones
     #[arg(long, short)]
@@ -107,7 +107,7 @@ fn terminal_row(ui: &Ui, event: &EtcdEvent) -> [String; 3] {
         "" => message,
         reason => format!("{message} Reason: {}", ui.localize_times(reason, event.reason_spans.as_deref())),
     };
-    [ui.format_time(&event.time), event.level.clone(), ui.with_names(&text)]
+    [ui.format_time(&event.time), event.level.clone(), ui.with_commands(&text)]
 }
 
 /// An event may be recorded after later ones, so new ones are found by their IDs. A repeated event gets a new time.

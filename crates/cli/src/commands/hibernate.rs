@@ -2,14 +2,14 @@
 
 use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdHealthResponse, HibernateEtcdInstanceRequest, WakeEtcdInstanceRequest};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::{
     Global,
     change::{Wait, change_or_join},
     client::Client,
     declaration::{InstanceName, Rare},
-    output::inform,
+    output::{Ui, inform},
 };
 
 /// Take a final backup, then stop all members and keep their data
@@ -40,7 +40,7 @@ pub fn hibernate(global: &Global, Hibernate { id, skip_backup, wait }: &Hibernat
     let request = HibernateEtcdInstanceRequest { instance_id: id.into(), skip_backup: Some(*skip_backup) };
     change_or_join(client, id, "hibernate_instance", &request, wait)?;
     if !wait.no_wait {
-        inform!(global.ui, "Start it again with `cetcd wake {}`.", quote(id));
+        inform!(global.ui, "Start it again with `{}`.", command!("wake", id));
     }
     Ok(())
 }
@@ -51,12 +51,15 @@ pub fn wake(global: &Global, Wake { id, wait }: &Wake) -> Result<()> {
 }
 
 /// Explains the state of a hibernated instance. Returns `None` for any other instance.
-pub fn describe(id: &str, health: &DescribeEtcdHealthResponse) -> Option<String> {
+pub fn describe(ui: &Ui, id: &str, health: &DescribeEtcdHealthResponse) -> Option<String> {
     health.hibernation.as_ref().filter(|state| *state == "hibernated")?;
     let backup = match &health.final_backup {
         Some(name) if health.final_backup_complete == Some(true) => format!("Its final backup is {name}."),
         Some(name) => format!("Its final backup is {name}, which may lack the last writes."),
         None => "It has no usable final backup.".to_owned(),
     };
-    Some(format!("The instance is hibernated: its members are stopped. {backup}\n  Next: cetcd wake {id}"))
+    Some(format!(
+        "The instance is hibernated: its members are stopped. {backup}\n  Next: {}",
+        ui.command(command!("wake", id))
+    ))
 }

@@ -205,7 +205,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         uploaded.instance_id.as_ref().zip(uploaded.imported.as_ref()).context("the service created no instance")?;
     let (bytes, revision, version) = (format_bytes(imported.size), imported.revision, &imported.etcd_version);
     let keys = imported.keys.map_or_default(|keys| format!("{keys} {}, ", if keys == 1 { "key" } else { "keys" }));
-    inform!(ui, "{id}: received {keys}{bytes} at revision {revision}. Starting etcd {version}");
+    inform!(ui, "{}: received {keys}{bytes} at revision {revision}. Starting etcd {version}", ui.name_of(id));
     let left_out = imported.files_left_out.as_deref().unwrap_or_default();
     for name in left_out {
         inform!(ui, "Not imported: {}", crate::output::one_line(name));

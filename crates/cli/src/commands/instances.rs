@@ -12,6 +12,7 @@ use cetcd_api::{
     structures::{Etcd, EtcdHealthSummary},
 };
 use cetcd_client::Reply;
+use cetcd_text::command;
 use serde_json::json;
 
 use super::{assign, status::print_health};
@@ -104,7 +105,7 @@ fn list_deleted(client: &Client) -> Result<()> {
     if ui.format != Format::Table {
         return Ok(());
     }
-    let (program, mut usual) = (address::command_prefix(), None);
+    let mut usual = None;
     for one in &all {
         if let (Some(place), Some(until)) = (&one.quarantined_in, &one.kept_until) {
             inform!(
@@ -119,8 +120,8 @@ fn list_deleted(client: &Client) -> Result<()> {
         if step.accepts_loss() {
             inform!(
                 ui,
-                "To restore {id}, run `{program} restore {id} {}`.{}",
-                step.arguments(),
+                "To restore {id}, run `{}`.{}",
+                step.add_arguments(command!("restore", id)),
                 step.loss_warning().en
             );
         } else {
@@ -128,7 +129,7 @@ fn list_deleted(client: &Client) -> Result<()> {
         }
     }
     if let Some(step) = usual {
-        inform!(ui, "To restore one, run `{program} restore ID {}`.", step.arguments());
+        inform!(ui, "To restore one, run `{}`.", step.add_arguments(command!("restore", "ID")));
     }
     Ok(())
 }
@@ -173,7 +174,7 @@ fn print_list(ui: &Ui, all: &[Reply<Etcd>], summaries: &SummaryCells) -> Result<
         );
     }
     if all.is_empty() && ui.is_terminal() {
-        return say!(ui, "No instances were found. Create one with `{} create NAME`.", address::command_prefix());
+        return say!(ui, "No instances were found. Create one with `{}`.", ui.command(command!("create", "NAME")));
     }
     let headings = ["id", "name", "status", "version", "members", "health", "endpoint", "public endpoint"];
     ui.print_all(all, headings, |instance| {
@@ -249,7 +250,7 @@ pub fn get(global: &Global, get: &Get) -> Result<()> {
             }
         }
         if let Some(notice) = version_notice(&health).filter(|_| ui.is_terminal()) {
-            say!(ui, "{}", terminal::labelled_line("Notice", 20, &[ui.with_names(notice)]))?;
+            say!(ui, "{}", terminal::labelled_line("Notice", 20, &[ui.with_commands(notice)]))?;
         }
         say!(ui, "")?;
     }

@@ -25,6 +25,7 @@ use anyhow::{Result, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::values::KeyCommand;
 use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use etcd_client::{EventType, GetOptions, ResponseHeader, WatchOptions};
 use serde_json::{Value, json};
 
@@ -258,8 +259,10 @@ pub fn run(global: &Global, command: &Kv) -> Result<()> {
         Kv::Del { keys, all } => write::delete(client, keys, *all),
         Kv::Watch { keys, rev } => {
             let purpose = keys.target.purpose(KeyCommand::Watch, false);
-            let id = quote(&keys.target.id);
-            let reason = format!("The API has no watches. `cetcd history {id}` lists recent changes without one.");
+            let reason = format!(
+                "The API has no watches. `{}` lists recent changes without one.",
+                command!("history", keys.target.id)
+            );
             DirectSession::open(client, purpose, DirectReason::new(reason))?.watch(&global.ui, keys, *rev)
         }
     }
@@ -436,12 +439,15 @@ fn is_too_large(error: &anyhow::Error) -> bool {
     cetcd_cluster::import::is_too_large(&error.to_string())
 }
 
-/// `name` is the instance, quoted for a shell.
+/// `name` is the instance.
 fn with_limit_hint(error: anyhow::Error, name: &str) -> anyhow::Error {
     if !is_too_large(&error) {
         return error;
     }
-    anyhow::anyhow!("{error}. To raise the limit, run `cetcd settings {name} --max-request-bytes BYTES`")
+    anyhow::anyhow!(
+        "{error}. To raise the limit, run `{}`",
+        command!("settings", name; "--max-request-bytes" = "BYTES")
+    )
 }
 
 /// Writes the bytes that are not UTF-8 as `\xNN`.

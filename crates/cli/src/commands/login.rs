@@ -17,8 +17,8 @@ use crate::{
     Global, address, caller,
     client::{Client, DEFAULT_REGION, Error},
     context::{self, Context, non_empty_env_var},
-    declaration::{Common, Examples},
-    output::{Format, Ui, cells, inform, say},
+    declaration::{Common, Examples, Works},
+    output::{Format, Ui, cells, inform, say, target::Reach},
 };
 
 /// Sign in to a server and make it the default for later commands
@@ -26,7 +26,7 @@ use crate::{
 #[command(
     after_help = "Without --browser or --token-file, a key pair is read from TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY, or from a prompt."
 )]
-#[command(add = Common(2))]
+#[command(add = Common(2), add = Works(Reach::Contexts))]
 #[command(add = Examples(&[
     ("Sign in with a key pair", "login https://cetcd.example.com:8379"),
     ("Sign in through your identity provider", "login https://cetcd.example.com:8379 --browser"),

@@ -15,7 +15,7 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_core::desired::tuning::Tuning;
-use cetcd_text::read_pem;
+use cetcd_text::{command, read_pem};
 
 use crate::{
     Global,
@@ -24,6 +24,7 @@ use crate::{
     client::Client,
     confirm,
     declaration::{Examples, InstanceName, Parameters, Rare},
+    exit::UsageError,
     ignored::{Ignores, With, refuse, warn},
     options::OptionFlags,
     output::{Format, inform, one_line, say},
@@ -127,10 +128,10 @@ pub struct Start {
     #[arg(long)]
     no_waiting_learner: bool,
     /// The source's --max-request-bytes, which cannot be read from it
-    #[arg(long, value_name = "BYTES", required_unless_present = "default_limits", add = Rare)]
+    #[arg(long, value_name = "BYTES", add = Rare)]
     max_request_bytes: Option<u64>,
     /// The source's --max-txn-ops, which cannot be read from it
-    #[arg(long, value_name = "COUNT", required_unless_present = "default_limits", add = Rare)]
+    #[arg(long, value_name = "COUNT", add = Rare)]
     max_txn_ops: Option<u64>,
     /// Confirm that the source uses etcd's defaults for the limits that are not given
     #[arg(long)]
@@ -199,13 +200,23 @@ pub fn run(global: &Global, command: &Migrate) -> Result<()> {
     }
 }
 
+/// Names everything that the command line lacks at once.
+fn require_facts_of_source(start: &Start) -> Result<(), UsageError> {
+    const PEERS: &str = "the hosted members must join the source's peer network. If its peer URLs use https, pass \
+                         --peer-ca and --peer-ca-key. If they use http, pass --plain-peers and --peer-address. \
+                         `etcdctl member list` shows them";
+    const LIMITS: &str = "the source's limits cannot be read from it. If it uses etcd's defaults, pass --default-limits. \
+                          Otherwise pass its --max-request-bytes and --max-txn-ops";
+
+    let lacks_peers = !start.plain_peers && start.peer_ca.is_none();
+    let lacks_limits = !start.default_limits && (start.max_request_bytes.is_none() || start.max_txn_ops.is_none());
+    let missing: Vec<&str> =
+        [lacks_peers.then_some(PEERS), lacks_limits.then_some(LIMITS)].into_iter().flatten().collect();
+    if missing.is_empty() { Ok(()) } else { Err(UsageError(missing.join(".\nAlso, "))) }
+}
+
 fn start(client: &Client, start: &Start) -> Result<()> {
-    if !start.plain_peers && start.peer_ca.is_none() {
-        let message = "the hosted members must join the source's peer network. If its peer URLs use https, pass --peer-ca \
-                       and --peer-ca-key. If they use http, pass --plain-peers and --peer-address. `etcdctl member list` \
-                       shows them";
-        return Err(crate::exit::UsageError(message.to_owned()).into());
-    }
+    require_facts_of_source(start)?;
 
     let ui = client.ui();
     let (max_request_bytes, max_txn_ops) = (start.max_request_bytes, start.max_txn_ops);
@@ -288,7 +299,13 @@ fn report_next_steps(client: &Client, id: &str, outcome: Result<()>) -> Result<(
 pub fn summary(client: &Client, id: &str) -> Option<String> {
     let reply = fetch_migration(client, id, false).ok()?;
     let is_open = !["none", "finished", "aborted"].contains(&reply.state.as_str());
-    is_open.then(|| format!("A migration is open and {}.\n  Next: cetcd migrate status {id}", reply.state))
+    is_open.then(|| {
+        format!(
+            "A migration is open and {}.\n  Next: {}",
+            reply.state,
+            client.ui().command(command!("migrate status", id))
+        )
+    })
 }
 
 fn status(client: &Client, id: &str) -> Result<()> {
@@ -310,7 +327,7 @@ fn status(client: &Client, id: &str) -> Result<()> {
         say!(ui, "Warning: {}", one_line(warning))?;
     }
     for step in reply.next_steps.iter().filter(|_| is_table) {
-        say!(ui, "Next: {}", one_line(&ui.with_names(step)))?;
+        say!(ui, "Next: {}", one_line(&ui.with_commands(&ui.command(step))))?;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ use cetcd_core::{
     report::advisory::{Advisory, AdvisoryKind},
 };
 use cetcd_etcd::{Installer, versions::AddOutcome};
+use cetcd_text::command;
 use serde_json::json;
 
 use crate::{
@@ -151,10 +152,11 @@ fn add(ui: &Ui, settings: &Settings, version: &EtcdVersion) -> Result<()> {
     if present.iter().find(|one| (one.major, one.minor) == line) == Some(version) {
         inform!(
             ui,
-            "Instances of etcd {}.{} with automatic patching will upgrade to {version} in their maintenance window. \
-             To upgrade another instance, run `cetcd upgrade NAME {version}`.",
+            "Instances of etcd {}.{} with automatic patching will upgrade to {version} in their maintenance \
+             window. To upgrade another instance, run `{}`.",
             line.0,
-            line.1
+            line.1,
+            command!("upgrade", "NAME", version)
         );
     }
     Ok(())

@@ -10,7 +10,7 @@ use cetcd_api::{
         MoveEtcdLeaderRequest, PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
     },
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::{
     Global,
@@ -140,7 +140,7 @@ pub fn pause(global: &Global, Pause { id, note }: &Pause) -> Result<()> {
     let client = &Client::open(global)?;
     client.call(&PauseEtcdInstanceRequest { instance_id: id.into(), note: note.clone() })?;
     await_pause_state(client, id, true)?;
-    inform!(global.ui, "Paused automatic repair of {id}. Resume it with `cetcd resume {}`.", quote(id));
+    inform!(global.ui, "Paused automatic repair of {id}. Resume it with `{}`.", command!("resume", id));
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackupPolicy, EtcdBackupSettings},
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::Subcommand;
 
 use crate::{
@@ -141,10 +141,10 @@ fn current_policy(client: &Client, settings: &Settings) -> Result<EtcdBackupPoli
     let answer = backup_overview(client, &settings.id)?;
     let Some(policy) = answer.policies.iter().find(|policy| policy.name == settings.name) else {
         bail!(
-            "{} has no policy {}. List its policies with `cetcd backup-policy list {}`",
+            "{} has no policy {}. List its policies with `{}`",
             settings.id,
             settings.name,
-            quote(&settings.id)
+            command!("backup-policy list", settings.id)
         )
     };
     Ok(policy.clone())

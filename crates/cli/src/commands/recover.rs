@@ -8,7 +8,7 @@ use cetcd_api::{
     },
     structures::EtcdSurvivor,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::{
     Global,
@@ -72,9 +72,11 @@ pub fn recover(global: &Global, recover: &Recover) -> Result<()> {
         inform!(ui, "\n{}", describe_consequences(ui, kept));
     }
     if !global.yes || global.dry_run {
-        let skip = if recover.skip_archive { " --skip-archive" } else { "" };
-        let accept = if recover.accept_loss { " --accept-loss" } else { "" };
-        inform!(ui, "Nothing was changed. To recover, run `cetcd recover {}{skip}{accept} --yes`.", quote(&recover.id));
+        let command = command!("recover", recover.id)
+            .flag_if("--skip-archive", recover.skip_archive)
+            .flag_if("--accept-loss", recover.accept_loss)
+            .flag("--yes");
+        inform!(ui, "Nothing was changed. To recover, run `{command}`.");
         return Ok(());
     }
     request_and_wait(client, &recover.id, &request(None), &recover.wait)?;

@@ -15,6 +15,7 @@ use cetcd_api::{
 use cetcd_core::base::shell::quote;
 use cetcd_etcd::SnapshotCheck;
 use cetcd_host::files::{ignore_not_found, private_dir, write_atomically};
+use cetcd_text::command;
 use serde_json::json;
 
 use crate::{
@@ -63,7 +64,7 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
         let advice = if matches!(error.downcast_ref(), Some(Error::Refused { .. })) {
             kept()
         } else {
-            format!("{id} may have been released. Keep {}, and check with `cetcd tasks {id}`", dir.display())
+            format!("{id} may have been released. Keep {}, and check with `{}`", dir.display(), command!("tasks", id))
         };
         return Err(error.context(advice));
     }
@@ -79,7 +80,7 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
     );
     ui.set_outcome(json!({ "InstanceId": id, "Directory": dir.to_string_lossy() }));
     if release.wait.no_wait {
-        inform!(ui, "{id} is being released. When `cetcd tasks {id}` shows that as done, follow {readme}.");
+        inform!(ui, "{id} is being released. When `{}` shows that as done, follow {readme}.", command!("tasks", id));
     } else {
         inform!(ui, "Released {id}. Its members are running, but cetcd no longer restarts, monitors or backs them up.");
         inform!(ui, "Next: follow {readme} to put them under systemd or Kubernetes.");

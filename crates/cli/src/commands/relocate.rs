@@ -14,12 +14,13 @@ use serde_json::Value;
 use super::stored::with_local_backups;
 use crate::{
     Global, confirm,
-    declaration::InstanceName,
-    output::{inform, text},
+    declaration::{InstanceName, Works},
+    output::{inform, target::Reach, text},
 };
 
 /// Moves snapshots and archives to the configured location.
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Move {
     /// Names or IDs of instances [default: all, including deleted ones]
     #[arg(value_name = "ID", add = InstanceName)]

@@ -16,10 +16,8 @@ use cetcd_api::{
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
 use cetcd_client::Reply;
-use cetcd_core::{
-    base::shell::quote,
-    report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion},
-};
+use cetcd_core::report::suggestion::{Destination, RestoreData, RestoreStep, Suggestion};
+use cetcd_text::command;
 
 use super::auth;
 use secrecy::ExposeSecret;
@@ -380,10 +378,12 @@ fn failed_replay_advice(client: &Client, id: &str, into: Destination) -> String 
     let rest = recovery::suggested_restore(client, id)
         .filter(RestoreStep::accepts_loss)
         .map(|step| step.keeping_requested_destination(Some(&into)));
-    let id = quote(id);
     let rest = rest.map_or_default(|step| format!("{} ", step.advice(&id).en));
     let command = RestoreStep { data: RestoreData::Snapshot("SNAPSHOT".to_owned()), into }.command(&id);
-    format!("{rest}If the archive is unusable, choose a name from `cetcd snapshot list {id}` and run `{command}`")
+    format!(
+        "{rest}If the archive is unusable, choose a name from `{}` and run `{command}`",
+        command!("snapshot list", id)
+    )
 }
 
 /// Whether the record shows no reason why the backup could not be restored.

@@ -3,27 +3,28 @@
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use cetcd_core::base::shell::quote;
 use cetcd_server::{
     serve::AUDIT_FILE,
     settings::start::Start,
     state::moved::{DataDirProcesses, format_processes},
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_text::{CommandLine, command};
 use serde_json::json;
 
 use super::{audit, rescue::RescuedDatabase};
 use crate::{
     Global,
-    address::command_prefix,
     client::Error,
     confirm,
     context::announced_endpoint,
-    output::{Ui, inform},
+    declaration::Works,
+    output::{Ui, inform, target::Reach},
 };
 
 /// Stop the server and all its clusters on this host, and keep their data (run on the server)
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Shutdown {
     /// Also stop members whose files were deleted. Their databases are saved in the temporary directory
     #[arg(long)]
@@ -58,9 +59,9 @@ pub fn run(global: &Global, shutdown: &Shutdown) -> Result<()> {
         let file = rescue.path.to_string_lossy();
         inform!(
             ui,
-            "Saved the database of {}. To use it, run `cetcd import {} --new NAME`.",
+            "Saved the database of {}. To use it, run `{}`.",
             format_processes(&[member]),
-            quote(&file)
+            command!("import", file; "--new" = "NAME")
         );
         rescues.push(rescue);
     }
@@ -94,7 +95,7 @@ pub fn suggest_start(global: &Global, error: &anyhow::Error) {
 }
 
 fn start_command(start: &Start, dir: &Path) -> String {
-    let command = format!("`{} {}`", command_prefix(), start.arguments(dir));
+    let command = format!("`{}{}`", CommandLine::START, start.arguments(dir));
     if start.variables.is_empty() {
         return command;
     }
@@ -139,9 +140,9 @@ fn report(ui: &Ui, host: &DataDirProcesses) -> Result<()> {
     if let Some(first) = foreign.first() {
         bail!(
             "{dir} was copied or moved from another directory, whose processes are still running: {}. To stop them, run \
-             `cetcd --data-dir {} shutdown`",
+             `{}`",
             format_processes(&foreign),
-            quote(&first.origin.to_string_lossy())
+            command!("shutdown"; "--data-dir" = first.origin.display())
         );
     }
     Ok(())

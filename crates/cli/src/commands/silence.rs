@@ -6,7 +6,7 @@ use cetcd_api::{
     structures::EtcdSilence,
 };
 use cetcd_client::Reply;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::Subcommand;
 
 use crate::{
@@ -69,7 +69,7 @@ pub fn run(global: &Global, command: &Silence) -> Result<()> {
             };
             client.call(&request)?;
             let time = jiff::SignedDuration::from_secs(i64::try_from(*time)?);
-            inform!(ui, "Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {}`.", quote(id));
+            inform!(ui, "Silenced {id} for {time:#}. To end the silence early, run `{}`.", command!("silence end", id));
         }
         Silence::List { id } => {
             let found = listed(id)?;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::{actions::DescribeEtcdSlowRequestsRequest, structures::EtcdSlowGroup};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use crate::{
     Global,
@@ -64,9 +64,8 @@ pub fn run(global: &Global, slow: &Slow) -> Result<()> {
     inform!(
         ui,
         "Fast reads are not visible: etcd logs only requests over 100 ms, and their client only over 300 ms. \
-         Neither are watches and streamed reads, however slow. \
-         `cetcd top {} --clients` shows all traffic.",
-        quote(&slow.id)
+         Neither are watches and streamed reads, however slow. `{}` shows all traffic.",
+        command!("top", slow.id; "--clients")
     );
     Ok(())
 }

@@ -14,10 +14,8 @@ use cetcd_api::{
     structures::EtcdBackup,
 };
 use cetcd_client::Reply;
-use cetcd_core::{
-    base::shell::quote,
-    recorded::backup::snapshot::{MAX_ATTEMPTS, retry_backoff},
-};
+use cetcd_core::recorded::backup::snapshot::{MAX_ATTEMPTS, retry_backoff};
+use cetcd_text::command;
 use clap::Subcommand;
 
 use super::{relocate, restore, stored};
@@ -253,9 +251,9 @@ fn take_snapshot(client: &Client, create: &Create) -> Result<()> {
             _ => {}
         }
         Ok(Poll::Pending(format!(
-            "{name} is still {state} after {} s. Follow it with `cetcd snapshot list {}`",
+            "{name} is still {state} after {} s. Follow it with `{}`",
             create.timeout,
-            quote(id)
+            command!("snapshot list", id)
         )))
     })?;
 
@@ -265,9 +263,8 @@ fn take_snapshot(client: &Client, create: &Create) -> Result<()> {
         inform!(
             ui,
             "{id}: built snapshot {name} from the archive as of {time}, at revision {revision}\n\
-             To save it as a file, run this on the server: cetcd snapshot download {} {}",
-            quote(id),
-            quote(name)
+             To save it as a file, run this on the server: {}",
+            ui.command(command!("snapshot download", id, name))
         );
     } else {
         let millis = u64::try_from(began.elapsed().as_millis())?.max(1);
@@ -402,8 +399,8 @@ fn delete(client: &Client, id: &str, name: &str, record_only: bool) -> Result<()
     let cause = if refusal.is_empty() { refusal } else { format!(" Its objects are still stored: {refusal}.") };
     inform!(
         ui,
-        "{id}: marked snapshot {name} for deletion.{cause} The service will keep trying. Check with `cetcd snapshot list {}`.",
-        quote(id)
+        "{id}: marked snapshot {name} for deletion.{cause} The service will keep trying. Check with `{}`.",
+        command!("snapshot list", id)
     );
     Ok(())
 }

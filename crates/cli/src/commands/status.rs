@@ -16,6 +16,7 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_core::InstanceId;
+use cetcd_text::command;
 use serde_json::{Value, json};
 
 use super::auth;
@@ -100,8 +101,8 @@ fn print_all_instances(client: &Client) -> Result<()> {
             if is_unique && ui.is_terminal() && InstanceId::parse(&one.name).is_none() {
                 ui.use_name(&one.instance_id, &one.name);
             }
-            let reason = ui.with_names(&ui.localize_times(&health.reason, health.reason_spans.as_deref()));
-            say!(ui, "\n{}: {reason}\n  $ {}", one.name, ui.with_names(&health.next_command))?;
+            let reason = ui.with_commands(&ui.localize_times(&health.reason, health.reason_spans.as_deref()));
+            say!(ui, "\n{}: {reason}\n  $ {}", one.name, ui.command(&health.next_command))?;
         }
         let hibernated = match all.iter().filter(|(one, _)| one.status == "hibernated").count() {
             0 => String::new(),
@@ -200,7 +201,10 @@ fn describe_failed_change(client: &Client, id: &str, health: &DescribeEtcdHealth
 
     let (kind, why) = (titles::task_type_title(&task), describe_task_error(client, &task)?);
     let at = client.ui().format_time(&task.updated_at);
-    Ok(Some(format!("The last change ({kind}) failed at {at}\n  {why}\n  Next: cetcd events {id}")))
+    Ok(Some(format!(
+        "The last change ({kind}) failed at {at}\n  {why}\n  Next: {}",
+        client.ui().command(command!("events", id))
+    )))
 }
 
 /// The newest task that changes the instance.
@@ -213,8 +217,8 @@ pub fn print_health(ui: &Ui, id: &str, health: &DescribeEtcdHealthResponse, stat
     if print_outage(ui, health)? {
         return print_other_problems(ui, health);
     }
-    if let Some(hibernated) = super::hibernate::describe(id, health) {
-        say!(ui, "\n{}", ui.with_names(&hibernated))?;
+    if let Some(hibernated) = super::hibernate::describe(ui, id, health) {
+        say!(ui, "\n{}", hibernated)?;
     }
     for host in health.shared_hosts.iter().flatten() {
         print_paragraph(ui, &host.summary)?;
@@ -274,7 +278,7 @@ fn print_other_problems(ui: &Ui, health: &DescribeEtcdHealthResponse) -> Result<
 }
 
 fn print_paragraph(ui: &Ui, text: &str) -> Result<()> {
-    say!(ui, "\n{}", wrap_for_terminal(&ui.with_names(text), &console::Term::stdout()))
+    say!(ui, "\n{}", wrap_for_terminal(&ui.with_commands(text), &console::Term::stdout()))
 }
 
 #[cfg(test)]

@@ -11,13 +11,13 @@ mod rotate;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use cetcd_core::base::shell::quote;
 use cetcd_server::settings;
 use cetcd_store_admin::{
     backup::{Copied, copy_key, copy_store},
     migrate::{Migrated, migrate_store},
     user::as_service_user,
 };
+use cetcd_text::command;
 use clap::Subcommand;
 
 use crate::{
@@ -122,14 +122,18 @@ async fn backup(global: &Global, file: &Path, with_key: bool) -> Result<()> {
         say!(ui, "{}", key.display())?;
         inform!(ui, "The key decrypts those secrets. Keep it apart from the copy.");
     }
-    inform!(ui, "To restore it: cetcd --data-dir DIR store restore {}", quote(&file.to_string_lossy()));
+    inform!(ui, "To restore it: {}", command!("store restore", file.display(); "--data-dir" = "DIR"));
     Ok(())
 }
 
 async fn migrate(global: &Global, to: Option<settings::Store>) -> Result<()> {
     let ui = &global.ui;
     let Migrated { count, key_file } = Box::pin(migrate_store(&global.installation(), to.as_ref())).await?;
-    inform!(ui, "Moved {count} records. The service will no longer start on the old store. Next: cetcd serve");
+    inform!(
+        ui,
+        "Moved {count} records. The service will no longer start on the old store. Next: {}",
+        ui.command(command!("serve"))
+    );
     if to.is_some() {
         inform!(ui, "Other control planes need the same --store and a copy of {}.", key_file.display());
     }

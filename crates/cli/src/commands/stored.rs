@@ -13,15 +13,16 @@ use cetcd_backup_storage::{Backups, StoredBackups};
 use cetcd_cluster::ClusterClient;
 use cetcd_core::{InstanceId, recorded::backup::Snapshot};
 use cetcd_store::{Compare, Store, Txn, records};
+use cetcd_text::command;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::audit;
 use crate::{
     Global,
     backups::{LATEST, no_good_snapshot},
-    declaration::{CalledElsewhere, InstanceName, Parameters, Rare},
+    declaration::{CalledElsewhere, InstanceName, Parameters, Rare, Works},
     names,
-    output::{Ui, inform, say},
+    output::{Ui, inform, say, target::Reach},
 };
 use cetcd_server::{state, storage};
 
@@ -44,6 +45,7 @@ pub struct Which {
 
 /// Writes a snapshot to a file.
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Download {
     #[command(flatten)]
     which: Which,
@@ -55,6 +57,7 @@ pub struct Download {
 
 /// Checks every bit of a snapshot.
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Verify {
     #[command(flatten)]
     which: Which,
@@ -62,6 +65,7 @@ pub struct Verify {
 
 /// Makes known what is stored of an instance, and of which the service has no record.
 #[derive(Debug, clap::Args)]
+#[command(add = Works(Reach::Host))]
 pub struct Adopt {
     /// IDs of the instances, which are also the names of their folders in backup storage
     #[arg(required = true, value_name = "ID")]
@@ -137,7 +141,8 @@ fn adopt_snapshots(global: &Global, adopt: &Adopt) -> Result<()> {
             if new > 0 {
                 inform!(
                     ui,
-                    "Retention does not delete adopted snapshots. To delete one: cetcd snapshot delete {id} NAME"
+                    "Retention does not delete adopted snapshots. To delete one: {}",
+                    ui.command(command!("snapshot delete", id, "NAME"))
                 );
             }
         }
@@ -237,7 +242,8 @@ async fn find_snapshot(backups: &StoredBackups, store: &dyn Store, id: &Instance
     }
     ensure!(
         name == LATEST && recorded.is_none(),
-        "{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {id}`"
+        "{id} has no snapshot {name}. List its snapshots with `{}`",
+        command!("snapshot list", id)
     );
 
     // A record knows more than the storage, such as a failed restore test.

@@ -19,10 +19,7 @@ use cetcd_api::{
 use serde::Serialize;
 
 pub use self::arguments::Undo;
-use self::{
-    arguments::command_line,
-    preview::{Preview, format_change, is_routine_skip, print_commands},
-};
+use self::preview::{Preview, format_change, is_routine_skip, print_commands};
 use super::history::{call_until_ready, suggest_prefix};
 use crate::{
     Global,
@@ -85,8 +82,10 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
     preview.print(ui, undo)?;
     suggest_prefix(ui, key.as_deref().filter(|_| preview.summary.matched_count == 0));
     let (request, total) = (&preview.request, preview.change_count());
-    let (command, mut outcome) = (command_line(request), Outcome::default());
-    let pinned = format!("{command} --preview-revision {}", request.preview_revision);
+    // The commands name a revision, because a relative time or the latest deletion would select something else later.
+    let command = ui.command(request.to_command_line());
+    let pinned = ui.command(request.to_command_line().option("--preview-revision", request.preview_revision));
+    let mut outcome = Outcome::default();
     if total > 0 && preview.summary.lacks_room {
         inform!(ui, "When there is room, apply this preview with: {pinned}");
     } else if total > 0 && client.is_dry_run() {
@@ -206,7 +205,11 @@ fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
     inform!(ui, "{}", describe_result(&outcome, total, preview.deletion_count()));
     if outcome.done > 0 {
         let reverse = request.reverse.is_none().then_some(request.preview_revision);
-        inform!(ui, "To reverse this, run: {}", command_line(&UndoEtcdKeysRequest { reverse, ..request }));
+        inform!(
+            ui,
+            "To reverse this, run: {}",
+            ui.command(UndoEtcdKeysRequest { reverse, ..request }.to_command_line())
+        );
     }
     Ok(outcome)
 }
@@ -244,7 +247,7 @@ fn verify_objects_stay(client: &Client, first: &Preview, outcome: &mut Outcome) 
         let has_missed = |one: &EtcdKeyUndo| one.operation == "update" && one.skip_reason.as_deref() == Some("changed");
         outcome.is_too_late |= outcome.skipped.iter().any(|one| has_missed(one) && is_left_out(&one.key));
         // With other options, the second preview says nothing about the keys that the first left out.
-        if command_line(&again.request) == command_line(&first.request) || again.summary.remaining_count > 0 {
+        if again.request.to_command_line() == first.request.to_command_line() || again.summary.remaining_count > 0 {
             outcome.last = Some(again.summary.clone());
         }
         let is_known = |change: &EtcdKeyUndo| again.shown.iter().any(|now| now.key == change.key);
@@ -256,7 +259,7 @@ fn verify_objects_stay(client: &Client, first: &Preview, outcome: &mut Outcome) 
         ensure!(
             applied.len() <= MAX_EXTRA_ROUNDS,
             "objects are still being deleted. Wait a minute, and run: {}",
-            command_line(&first.request)
+            ui.command(first.request.to_command_line())
         );
         inform!(ui, "The deletion removed {} more before it stopped.", again.change_count());
         let more = apply(client, &again)?;

@@ -1,11 +1,9 @@
 //! `cetcd upgrade` and `cetcd downgrade`: change the etcd version of an instance.
 
 use anyhow::{Result, ensure};
-use cetcd_api::actions::{DowngradeEtcdInstanceRequest, UpgradeEtcdInstanceRequest};
-use cetcd_core::{
-    EtcdVersion,
-    base::{shell::quote, upgrade::recommended_prior_patch},
-};
+use cetcd_api::actions::{DescribeEtcdConfigurationRequest, DowngradeEtcdInstanceRequest, UpgradeEtcdInstanceRequest};
+use cetcd_core::{EtcdVersion, base::upgrade::recommended_prior_patch};
+use cetcd_text::command;
 
 use crate::{
     Global,
@@ -102,7 +100,7 @@ fn confirm_new_minor(client: &Client, from: &str, request: &UpgradeEtcdInstanceR
         ),
     );
 
-    let command = format!("cetcd upgrade {} {to}", quote(&request.instance_id));
+    let command = command!("upgrade", request.instance_id, to);
     confirm::require_person(client, &format!("To upgrade to {to}, run `{command}`"))?;
 
     let question = format!("Upgrade to {to}? [y/N]");
@@ -149,7 +147,8 @@ fn propose_upgrade(client: &Client, id: &str) -> Result<Option<String>> {
     let ui = client.ui();
     let present = client.instance(id)?.version.clone();
     let offered = version::available_versions(client)?;
-    let Some(version) = version::default_upgrade(client, id, &present, &offered)? else {
+    let configuration = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
+    let Some(version) = configuration.default_upgrade_version.clone() else {
         inform!(ui, "{id} runs {present}. No upgrade is available.");
         return Ok(None);
     };
@@ -157,8 +156,8 @@ fn propose_upgrade(client: &Client, id: &str) -> Result<Option<String>> {
     if !offered.contains(&(version.clone(), true)) {
         inform!(
             ui,
-            "No installed version is a valid upgrade from {present}. To download and use {version}, run `cetcd \
-             upgrade {id} {version}`."
+            "No installed version is a valid upgrade from {present}. To download and use {version}, run `{}`.",
+            command!("upgrade", id, version)
         );
         return Ok(None);
     }

@@ -7,7 +7,7 @@ use cetcd_api::{
     actions::DescribeEtcdHealthRequest,
     structures::{EtcdCondition, EtcdTaskInfo},
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::ValueEnum;
 
 use super::{
@@ -88,15 +88,15 @@ pub fn wait(global: &Global, wait: &Wait) -> Result<()> {
             inform!(
                 ui,
                 "{}",
-                wrap_for_terminal(&ui.with_names(&cause_and_advice(ui, condition)), &console::Term::stderr())
+                wrap_for_terminal(&ui.with_commands(&cause_and_advice(ui, condition)), &console::Term::stderr())
             );
         }
         let missing = condition.map_or(summary, |condition| condition.reason);
         Ok(Poll::Pending(format!(
-            "{} did not reach the requested state within {} s: {missing}. See `cetcd status {}` for details",
+            "{} did not reach the requested state within {} s: {missing}. See `{}` for details",
             wait.id,
             wait.timeout,
-            quote(&wait.id)
+            command!("status", wait.id)
         )))
     })
 }

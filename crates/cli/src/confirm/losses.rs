@@ -16,8 +16,6 @@ use crate::{
 pub struct BackupSummary {
     /// `None` if the lookup failed.
     recovery: Option<DescribeEtcdRecoveryResponse>,
-    /// Whether deleting the instance deletes its backups too, if that is known.
-    pub deleted_with_instance: Option<bool>,
     storage_problem: String,
 }
 
@@ -27,7 +25,6 @@ impl BackupSummary {
         let Ok(reply) = client.call(&request) else { return Self::default() };
         Self {
             recovery: recovery::fetch_report(client, id, false).ok().map(|reply| (*reply).clone()),
-            deleted_with_instance: reply.deleted_with_instance,
             storage_problem: reply.storage_msg.clone(),
         }
     }
@@ -73,38 +70,6 @@ impl BackupSummary {
             |latest| format!("its latest backup, {}", recovery::describe_point(latest)),
         )
     }
-
-    fn describe_after_deletion(&self) -> String {
-        match (self.deleted_with_instance, &self.recovery) {
-            (Some(true), _) => "All its backups are deleted with it, so nothing can be restored. To keep them, set \
-                           `--delete-backups off` with `cetcd settings` first."
-                .to_owned(),
-            (Some(false), Some(found)) if found.archiving => format!(
-                "{} Its snapshots are kept, and its WAL archive stays restorable until the retention ends.",
-                self.describe_newest()
-            ),
-            (Some(false), Some(found)) if found.newest.is_some() => {
-                format!("{} It is kept, but lacks any later writes.", self.describe_newest())
-            }
-            _ => self.describe_newest(),
-        }
-    }
-}
-
-/// Describes the deletion of an instance. `saves` is false if the request gives up the final snapshot.
-pub fn describe_deletion(subject: &str, is_external: bool, saves: bool, backups: &BackupSummary) -> String {
-    let loss = if is_external {
-        format!(
-            "This detaches {subject}. The cluster and its data are not changed, but its monitoring and backups stop."
-        )
-    } else {
-        format!("This deletes {subject} and all its keys. It cannot be undone.")
-    };
-    if saves && !is_external && backups.deleted_with_instance != Some(true) {
-        let newest = backups.describe_newest();
-        return format!("{loss}\nA final snapshot is taken first, and other backups are kept. {newest}");
-    }
-    format!("{loss}\n{}", backups.describe_after_deletion())
 }
 
 /// Describes a request. `subject` names its instance, if it has one.
@@ -118,10 +83,10 @@ pub fn describe(
     let get = |name: &str| one_line(&parameters.get(name).map_or_default(text));
     let (name, snapshot) = (get("Name"), get("SnapshotName"));
     let loss = match action {
-        "DeleteEtcdInstance" => {
-            let saves = get("DiscardData") != "true" && get("SkipBackup") != "true";
-            return Some(describe_deletion(subject, is_external, saves, backups));
-        }
+        "DeleteEtcdInstance" if is_external => format!(
+            "This detaches {subject}. The cluster and its data are not changed, but its monitoring and backups stop."
+        ),
+        "DeleteEtcdInstance" => format!("This deletes {subject} and all its keys. It cannot be undone."),
         "DeleteEtcdBackups" => {
             format!("This deletes all snapshots, the WAL archive and the quarantined data of {subject}, for good.")
         }
@@ -288,6 +253,6 @@ mod tests {
 
     #[test]
     fn unlisted_backups_are_unknown_not_absent() {
-        assert!(describe_deletion("a", false, false, &BackupSummary::default()).contains("unknown whether one exists"));
+        assert!(BackupSummary::default().describe_newest().contains("unknown whether one exists"));
     }
 }

@@ -1,7 +1,7 @@
 //! A command's stdout and stderr, and everything that the command remembers about them.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     io::{self, IsTerminal, Write},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -10,8 +10,10 @@ use std::{
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Format, StdoutClosed, printable};
-use crate::wording::TypedNames;
+use super::{
+    Format, StdoutClosed, printable,
+    target::{Selection, Target},
+};
 
 /// Writes a command's output and messages. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -20,12 +22,12 @@ pub struct Ui {
     /// Whether the command line has `--output`.
     is_format_chosen: bool,
     state: Arc<Mutex<State>>,
+    target: Arc<Mutex<Target>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     outcome: Outcome,
-    names: TypedNames,
     /// Whether the terminal's last line shows progress.
     is_progress_drawn: bool,
     /// The subjects of the warnings that appear only once.
@@ -46,7 +48,19 @@ enum Outcome {
 
 impl Ui {
     pub fn new(format: Format, is_format_chosen: bool) -> Self {
-        Self { format, is_format_chosen, state: Arc::default() }
+        Self { format, is_format_chosen, state: Arc::default(), target: Arc::default() }
+    }
+
+    /// The same output, for messages about another region. Names may mean other instances there.
+    pub fn in_region(&self, region: &str) -> Self {
+        let mut target = self.target().clone();
+        target.selection.region = Some(region.to_owned());
+        target.names.iter_mut().for_each(BTreeMap::clear);
+        Self { target: Arc::new(target.into()), ..self.clone() }
+    }
+
+    fn target(&self) -> MutexGuard<'_, Target> {
+        self.target.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -86,8 +100,8 @@ impl Ui {
         self.write_bytes(b"\x1b[H\x1b[J")
     }
 
-    /// Prints a message on stderr, with instances called by the names that the user typed. A closed stderr is not an
-    /// error, because no results are written there.
+    /// Prints a message on stderr, [with its commands](Self::with_commands). A closed stderr is not an error, because
+    /// no results are written there.
     pub fn note(&self, text: fmt::Arguments<'_>) {
         if self.state().is_quiet {
             return;
@@ -98,7 +112,7 @@ impl Ui {
         let _ = writeln!(io::stderr().lock(), "{message}");
     }
 
-    /// Prints one line of JSON on stderr. Unlike a message, it keeps the IDs of instances.
+    /// Prints one line of JSON on stderr. Unlike a message, it is printed as it is.
     pub fn note_json(&self, data: &Value) {
         self.erase_progress();
         let _ = writeln!(io::stderr().lock(), "{}", printable(&data.to_string()));
@@ -119,22 +133,49 @@ impl Ui {
 
     /// A message as [`Self::note`] prints it.
     pub fn format_message(&self, text: &str) -> String {
-        printable(&self.with_names(text))
+        printable(&self.with_commands(text))
     }
 
-    /// Makes messages call the instance `id` by `name`, which no other instance may have.
+    /// Sets what printed commands must reach.
+    pub fn set_target(&self, target: Target) {
+        *self.target() = target;
+    }
+
+    /// Changes the global options that printed commands repeat.
+    pub fn select(&self, change: impl FnOnce(&mut Selection)) {
+        change(&mut self.target().selection);
+    }
+
+    /// Whether the user ran this command with sudo.
+    pub fn is_sudo(&self) -> bool {
+        self.target().is_sudo
+    }
+
+    /// Makes commands call the instance `id` by `name`, which no other instance in the region may have.
     pub fn use_name(&self, id: &str, name: &str) {
-        self.state().names.insert(id, name);
+        if let Some(names) = self.target().names.as_mut().filter(|_| !name.starts_with('-')) {
+            names.insert(id.to_owned(), name.to_owned());
+        }
     }
 
-    /// Makes all later messages keep their IDs, as they must after a deletion, a renaming or the reuse of a name.
-    pub fn disable_name_substitution(&self) {
-        self.state().names.disable();
+    /// Makes all later commands keep their IDs, as they must after a deletion, a renaming or the reuse of a name.
+    pub fn forget_names(&self) {
+        self.target().names = None;
     }
 
-    /// Replaces the IDs of the instances that the user named.
-    pub fn with_names(&self, text: &str) -> String {
-        self.state().names.apply(text)
+    /// The instance as the user called it, for a sentence.
+    pub fn name_of(&self, id: &str) -> String {
+        super::excerpt(self.target().name_of(id))
+    }
+
+    /// A command to print outside backticks. It reaches what the user has addressed.
+    pub fn command(&self, command: impl fmt::Display) -> String {
+        self.target().complete(&command.to_string())
+    }
+
+    /// Makes the commands in backticks reach what the user has addressed.
+    pub fn with_commands(&self, text: &str) -> String {
+        self.target().complete_inline_commands(text)
     }
 
     /// Overwrites the terminal's last line. Other output erases it first.

@@ -35,6 +35,30 @@ pub fn check(from: &EtcdVersion, to: &EtcdVersion) -> Result<(), Refusal> {
     }
 }
 
+/// The upgrades that lead from `from` to `to`, which is the last. Each other one is the first of `offered` that allows a
+/// further step. Returns `None` if there is no such route.
+pub fn route(from: &EtcdVersion, to: &EtcdVersion, offered: &[EtcdVersion]) -> Option<Vec<EtcdVersion>> {
+    let mut steps: Vec<EtcdVersion> = Vec::new();
+    loop {
+        let present = steps.last().unwrap_or(from);
+        let refusal = match check(present, to) {
+            Ok(()) => return Some(steps.into_iter().chain([to.clone()]).collect()),
+            Err(refusal) => refusal,
+        };
+        if refusal == Refusal::Older || present.major != to.major {
+            return None;
+        }
+
+        let minor = if can_leave_minor(present) { present.minor + 1 } else { present.minor };
+        let is_step = |next: &&EtcdVersion| (next.major, next.minor) == (to.major, minor) && can_leave_minor(next);
+        steps.push(offered.iter().find(is_step)?.clone());
+    }
+}
+
+fn can_leave_minor(version: &EtcdVersion) -> bool {
+    check(version, &EtcdVersion::new(version.major, version.minor + 1, 0)).is_ok()
+}
+
 /// Returns the patch release that etcd recommends first, if [`check`] allows the upgrade without it.
 pub fn recommended_prior_patch(from: &EtcdVersion, to: &EtcdVersion) -> Option<EtcdVersion> {
     // https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/
@@ -45,6 +69,22 @@ pub fn recommended_prior_patch(from: &EtcdVersion, to: &EtcdVersion) -> Option<E
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn route_has_every_upgrade_that_etcd_needs() {
+        let offered =
+            [(7, 5), (6, 2), (6, 18), (5, 16), (5, 30)].map(|(minor, patch)| EtcdVersion::new(3, minor, patch));
+        let route = |from: &str, offered: &[EtcdVersion]| {
+            let steps = route(&from.parse().expect(from), &EtcdVersion::new(3, 7, 5), offered)?;
+            Some(steps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+        };
+
+        for from in ["v3.4.23", "v3.5.16"] {
+            assert_eq!(route(from, &offered).as_deref(), Some("v3.5.30 v3.6.18 v3.7.5"));
+        }
+        assert_eq!(route("v3.6.2", &offered).as_deref(), Some("v3.6.18 v3.7.5"));
+        assert_eq!([route("v3.5.16", &offered[..4]), route("v3.8.0", &offered)], [None, None]);
+    }
 
     fn path(from: &str, to: &str) -> Result<(), Refusal> {
         check(&from.parse().expect(from), &to.parse().expect(to))

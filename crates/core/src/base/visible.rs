@@ -32,6 +32,14 @@ pub fn one_line(text: &str) -> String {
     escape(text, is_terminal_control)
 }
 
+/// A user's text for a message: on one line, without a backtick that would end inline code, and cut to a bound.
+pub fn excerpt(text: &str) -> String {
+    const MAX_CHARS: usize = 128;
+    let end = text.char_indices().nth(MAX_CHARS).map_or(text.len(), |(at, _)| at);
+    let ellipsis = if end < text.len() { "…" } else { "" };
+    escape(&text[..end], |c| c == '`' || is_terminal_control(c)) + ellipsis
+}
+
 /// Returns the value with escapes, or `None` if it can be read as it is. Spaces at the end of a line count as invisible,
 /// and the characters in `kept` do not. Backslashes are doubled, so different values never get the same escaped form.
 pub fn escaped_value(value: &[u8], kept: &[char]) -> Option<String> {

@@ -6,12 +6,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Status,
-    base::clock::has_elapsed,
-    recorded::status::{Defragmenting, MemberRecord},
-    report::condition::{ConditionKind, is_transient},
-};
+use crate::{base::clock::has_elapsed, recorded::status::MemberRecord};
 
 /// The event that stopped all processes of a host, as recorded by its runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,29 +87,5 @@ impl MemberRecord {
     pub fn is_removed_as_planned(&self) -> bool {
         let is_removal = |stop: PlannedStop| (stop.cause, stop.stage) == (Cause::Membership, Stage::Stopped);
         self.version.is_some() && self.planned_stop.is_some_and(is_removal)
-    }
-}
-
-impl Status {
-    /// Whether any member is in a planned stop or a defragmentation that has not expired.
-    pub fn has_planned_stop(&self, now: Timestamp) -> bool {
-        // A request may have read the clock just before the stop was recorded.
-        let is_current = |since: Timestamp, limit: SignedDuration| now.duration_since(since).abs() < limit;
-        let mut stops = self.members.iter().filter_map(|record| record.planned_stop);
-
-        stops.any(|stop| is_current(stop.since, stop.cause.max_duration()))
-            || self.defragmenting.is_some_and(|running| is_current(running.since, Defragmenting::MAX_DURATION))
-    }
-
-    /// Whether the condition fails only because of a planned stop that has not expired.
-    pub fn fails_due_to_planned_stop(&self, kind: ConditionKind, now: Timestamp) -> bool {
-        self.has_planned_stop(now) && self.conditions.iter().any(|one| one.kind == kind && one.is_planned())
-    }
-}
-
-impl Status {
-    /// Whether the condition fails because of an election or a planned stop.
-    pub fn fails_transiently(&self, kind: ConditionKind) -> bool {
-        self.conditions.iter().any(|one| one.kind == kind && !one.holds && is_transient(&one.reason))
     }
 }

@@ -5,7 +5,7 @@ mod restore;
 
 use std::fmt::Display;
 
-use cetcd_text::Text;
+use cetcd_text::{CommandLine, Text, command};
 
 pub use self::restore::{Destination, RestoreData, RestoreStep};
 
@@ -57,17 +57,27 @@ macro_rules! suggestions {
                 }
             }
 
-            /// The command line. `instance` is an ID, or a name that is quoted for the shell.
+            /// The command line. `instance` is an ID or a name.
             pub fn command(&self, instance: &dyn Display) -> String {
                 let pattern = match self {
-                    $(Self::$variant => concat!("cetcd ", $command),)*
-                    Self::Cancel(task) => return format!("cetcd cancel {task}"),
+                    $(Self::$variant => $command,)*
+                    Self::Cancel(task) => return command!("cancel", task).to_string(),
                     Self::Restore(restore) => return restore.command(instance),
                 };
-                pattern.replace(" ID", &format!(" {instance}"))
+                fill_in_instance(pattern, instance).to_string()
             }
         }
     };
+}
+
+/// The command of a pattern, in which the word `ID` stands for the instance.
+fn fill_in_instance(pattern: &'static str, instance: &dyn Display) -> CommandLine {
+    let Some((name, rest)) = pattern.split_once(" ID") else { return CommandLine::new(pattern) };
+    let (placeholders, flags) = rest.split_at(rest.find(" -").unwrap_or(rest.len()));
+
+    let command = CommandLine::new(name).argument(instance);
+    let command = placeholders.split_whitespace().fold(command, CommandLine::argument);
+    flags.split_whitespace().fold(command, CommandLine::flag)
 }
 
 suggestions! {

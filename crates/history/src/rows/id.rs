@@ -92,17 +92,17 @@ pub(super) fn scope_of(write: &Write) -> String {
         let home = if name.effective_namespace().is_empty() { CLUSTER_SCOPE } else { name.effective_namespace() };
         return percent_encode(&[root, home.as_bytes()].concat());
     }
-    top_folder(write)
+    top_folder(&write.key)
 }
 
 /// The scope under which a short-form ID selects this write.
 pub(super) fn short_form_scope(write: &Write) -> String {
-    if write.has_unknown_form { top_folder(write) } else { scope_of(write) }
+    if write.has_unknown_form { top_folder(&write.key) } else { scope_of(write) }
 }
 
-fn top_folder(write: &Write) -> String {
-    let end = write.key.iter().take(MAX_FOLDER_BYTES).skip(1).position(|byte| *byte == b'/');
-    end.map_or_else(|| TOP_LEVEL_SCOPE.to_owned(), |end| percent_encode(&write.key[..end + 2]))
+fn top_folder(key: &[u8]) -> String {
+    let end = key.iter().take(MAX_FOLDER_BYTES).skip(1).position(|byte| *byte == b'/');
+    end.map_or_else(|| TOP_LEVEL_SCOPE.to_owned(), |end| percent_encode(&key[..end + 2]))
 }
 
 /// A key up to its last slash.
@@ -184,6 +184,16 @@ impl ChangeId {
         // The first write has revision 2.
         let is_valid = !scope.is_empty() && 1 < first && first <= last;
         is_valid.then_some(Self { scope: percent_encode(&percent_decode(scope)?), only, first, last })
+    }
+
+    /// The ID of every write from the revision `first` to the revision `last`.
+    pub fn for_revisions(first: u64, last: u64) -> Self {
+        Self { scope: ALL_SCOPE.to_owned(), only: ChangeFilter::Shown, first, last }
+    }
+
+    /// The ID of the writes of one revision in the top-level folder of `key`.
+    pub fn for_folder_of(key: &[u8], revision: u64) -> Self {
+        Self { scope: top_folder(key), ..Self::for_revisions(revision, revision) }
     }
 
     /// The ID of an import's writes from the revision `first` to the revision `last`.

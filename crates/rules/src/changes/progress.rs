@@ -17,7 +17,7 @@ use cetcd_core::{
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    cluster::{inputs::serves, slots::assign_slots},
+    cluster::{inputs::serves, planned::PlannedOutages, slots::assign_slots},
     plan::{has_all_addresses, is_auth_converged, restore},
 };
 

@@ -30,6 +30,7 @@ use super::{
     checks::{migration, objects, planned_stop, transition},
     situation::Situation,
 };
+use crate::cluster::planned::PlannedOutages;
 
 /// Declares [`Cause`] and [`CAUSES`]. Each cause has its evidence, its description, a summary of its advice, and its entry.
 macro_rules! causes {

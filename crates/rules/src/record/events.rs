@@ -15,7 +15,7 @@ use cetcd_core::{
 use jiff::Timestamp;
 
 use crate::{
-    cluster::health::why_down,
+    cluster::{health::why_down, planned::PlannedOutages},
     diagnosis::Diagnosis,
     record::{sickness, trust},
 };

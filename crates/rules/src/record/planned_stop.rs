@@ -18,6 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     cluster::inputs::{Inputs, serves, serves_clients},
+    cluster::planned::PlannedOutages,
     plan::Step,
 };
 

@@ -10,7 +10,10 @@ use cetcd_core::{
         suggestion::{RestoreData, RestoreStep, Suggestion},
     },
 };
-use cetcd_rules::diagnosis::{causes::has_stranded_member, next_step::NextStep};
+use cetcd_rules::{
+    cluster::planned::PlannedOutages,
+    diagnosis::{causes::has_stranded_member, next_step::NextStep},
+};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Error, Progress, recovery, requests};

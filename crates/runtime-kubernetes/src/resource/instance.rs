@@ -15,6 +15,7 @@ use cetcd_core::{
     desired::owner::{Field, Owner, namespace_of},
     report::condition::ConditionKind,
 };
+use cetcd_rules::cluster::planned::PlannedOutages;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
 use serde_json::json;
 use tokio::time::Instant;

@@ -6,6 +6,7 @@ use cetcd_core::{
     recorded::status::Phase,
     report::condition::{ConditionKind, Trait},
 };
+use cetcd_rules::cluster::planned::PlannedOutages;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 

@@ -19,10 +19,6 @@ use cetcd_host::files::write_private;
 pub(super) async fn open_accounts(base: &SharedDependencies, stop: &CancellationToken) -> Result<Arc<Accounts>> {
     let SharedDependencies { dir, store, sealer, .. } = base;
     let owed = dir.join(CREDENTIALS_PENDING_FILE);
-    // The record comes first, because the account marks the end of the first start.
-    if !keys::has_accounts(store.as_ref()).await? {
-        cetcd_store::defaults::record(store.as_ref()).await?;
-    }
     if keys::list_keys(store.as_ref()).await?.is_empty() {
         write_private(&owed, b"")?;
         keys::ensure_root(store.as_ref(), base.entropy.as_ref(), sealer, base.clock.now()).await?;

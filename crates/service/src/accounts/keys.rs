@@ -56,7 +56,7 @@ pub async fn ensure_root(
 }
 
 /// Whether the store has an account, as it does after its first start.
-pub async fn has_accounts(store: &dyn Store) -> Result<bool, Error> {
+async fn has_accounts(store: &dyn Store) -> Result<bool, Error> {
     Ok(!store.range(ACCOUNT_PREFIX).await?.entries.is_empty())
 }
 

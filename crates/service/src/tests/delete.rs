@@ -173,3 +173,18 @@ async fn a_second_change_is_refused_with_the_task_under_way() {
     let text = refusal(compact().await, Code::OperationDenied);
     assert!(text.contains("being deleted"), "{text}");
 }
+
+#[tokio::test]
+async fn overriding_the_protection_leaves_its_flag_set() {
+    let bench = Bench::new().await;
+    let id = bench.made().await;
+    finish_creation(&bench, &id).await;
+    protect(&bench, &id, true).await.unwrap();
+
+    let instance_id = id.to_string();
+    let request = DeleteEtcdInstanceRequest { instance_id, override_protection: Some(true), ..Default::default() };
+    bench.ask_as::<DeleteEtcdInstance>(&context_at(9), request).await.unwrap();
+
+    let spec = bench.instance(&id).await.spec.clone();
+    assert!(spec.requests.is_being_deleted() && spec.meta.deletion_protection);
+}

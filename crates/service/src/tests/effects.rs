@@ -179,6 +179,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         }
         ("CancelEtcdTask", _) if effect == Effect::RESIZES => vec![("ResizeEtcdInstance", json!({ "Size": 5 }))],
         ("DeleteEtcdInstance", "InstanceId") => vec![(attributes, json!({ "EnableDeleteCos": true }))],
+        (_, "OverrideProtection") => vec![("EnableEtcdInstanceDeletionProtection", json!({}))],
         ("DescribeEtcdPrometheusAccess", _) => vec![(configure, monitored_by(PROMETHEUS))],
         ("DeleteEtcdUser", _) => vec![("IssueEtcdCertificate", json!({ "CommonName": "app" }))],
         ("EnableEtcdArchive", _) => vec![(action, json!({ "RetentionDays": 7 }))],
@@ -238,6 +239,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
         "FinalSnapshotName" => json!({ "FinalSnapshotName": "final" }),
+        "OverrideProtection" => json!({ "OverrideProtection": true }),
         "MaxSizeMiB" => json!({ "MaxSizeMiB": 1 }),
         "RetentionDays" => json!({ "RetentionDays": 1 }),
         "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),

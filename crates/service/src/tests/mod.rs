@@ -382,6 +382,10 @@ pub struct Storage {
 
 #[async_trait]
 impl BackupStorage for Storage {
+    async fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, crate::ListingError> {
         let is_listed = |one: &&Snapshot| one.instance == *instance && one.bucket.as_deref() == bucket;
         Ok(self.snapshots.iter().filter(is_listed).cloned().collect())

@@ -82,6 +82,10 @@ fn contents_of_member(state: &mut State, member: &Target, branch: Option<Branch>
 
 #[async_trait]
 impl Backups for SimBackups {
+    fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn take_snapshot(&self, snapshot: &Snapshot, from: &Source) -> Result<TakenSnapshot, BackupError> {
         self.0.slow_call(crate::jobs::SlowCallKind::Snapshot).await;
         let apply = |state: &mut State| {

@@ -107,6 +107,10 @@ impl Timer for HandlerDependencies {
 
 #[async_trait]
 impl BackupStorage for HandlerDependencies {
+    async fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn list(
         &self,
         instance: &InstanceId,

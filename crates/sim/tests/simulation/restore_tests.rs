@@ -33,6 +33,10 @@ struct Endless {
 
 #[async_trait]
 impl Backups for Endless {
+    fn is_possible_clone(&self) -> bool {
+        false
+    }
+
     async fn take_snapshot(&self, snapshot: &Snapshot, from: &Source) -> Result<TakenSnapshot, BackupError> {
         self.of.take_snapshot(snapshot, from).await
     }

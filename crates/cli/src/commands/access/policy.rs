@@ -7,8 +7,7 @@ use cetcd_api::actions::{
     AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
     ListPoliciesRequest, ListPolicyProblemsRequest, UpdatePolicyRequest,
 };
-use cetcd_core::base::shell::quote;
-use cetcd_text::limits;
+use cetcd_text::{command, limits};
 use clap::Subcommand;
 
 use super::{denies, uin_by_name};
@@ -190,8 +189,8 @@ fn write(client: &Client, name: &str, file: &Path) -> Result<()> {
         })?;
         inform!(
             ui,
-            "Created policy {name}. Attach it to a user with `cetcd access policy attach {} USER`.",
-            quote(name)
+            "Created policy {name}. Attach it to a user with `{}`.",
+            command!("access policy attach", name, "USER")
         );
     }
     denies::warn_of_bypass(ui, &document);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetcd_api::structures::{RemainingAccess, RequiredRotation};
-use cetcd_core::base::shell::quote;
+use cetcd_text::{CommandLine, command};
 
 use crate::output::{Ui, inform, one_line};
 
@@ -90,7 +90,7 @@ fn revocation_lines(ui: &Ui, listed: &[RemainingAccess]) -> Vec<String> {
             rotated.entry(entry.instance_id.as_str()).or_default().push(entry);
         } else {
             lines.push(format!("  {}", one_line(&describe(ui, entry))));
-            lines.extend(revoke_command(entry).map(|command| format!("    {command}")));
+            lines.extend(revoke_command(ui, entry).map(|command| format!("    {command}")));
         }
     }
 
@@ -99,7 +99,7 @@ fn revocation_lines(ui: &Ui, listed: &[RemainingAccess]) -> Vec<String> {
         lines.extend(entries.iter().map(|entry| format!("  {}", one_line(&describe(ui, entry)))));
         lines.push(format!("  {}", one_line(&describe_rotation_impact(&rotation))));
         let commands = entries.first().map_or_default(|entry| rotation_commands(entry, &rotation));
-        lines.extend(commands.iter().map(|command| format!("    {command}")));
+        lines.extend(commands.iter().map(|command| format!("    {}", ui.command(command))));
     }
     lines
 }
@@ -117,8 +117,9 @@ fn describe(ui: &Ui, entry: &RemainingAccess) -> String {
              logs in with it, but none that uses a certificate:"
         ),
         OPEN_INSTANCE => format!(
-            "{instance_id} asks for no certificate, and cetcd has not turned on its authentication. Anybody who can reach \
-             it may have access. `cetcd auth enable {instance_id}` cuts off every client without a password."
+            "{instance_id} asks for no certificate, and cetcd has not turned on its authentication. Anybody \
+             who can reach it may have access. `{}` cuts off every client without a password.",
+            command!("auth enable", instance_id)
         ),
         CERTIFICATE if grantee.is_empty() => format!(
             "A certificate of {instance_id} without an etcd user, issued by {by}.{until} To revoke only this certificate:"
@@ -133,26 +134,25 @@ fn describe(ui: &Ui, entry: &RemainingAccess) -> String {
     }
 }
 
-fn revoke_command(entry: &RemainingAccess) -> Option<String> {
-    let RemainingAccess { instance_id, grantee, .. } = entry;
-    let name = quote(&entry.name);
-    let region = quote(&entry.region);
-    Some(match entry.kind.as_str() {
+fn revoke_command(ui: &Ui, entry: &RemainingAccess) -> Option<String> {
+    let RemainingAccess { instance_id, grantee, name, region, .. } = entry;
+    let command = match entry.kind.as_str() {
         OPEN_INSTANCE => return None,
         KEY_PAIR => {
             // The server adds this prefix to a name that could pass for the root user or a role.
             let user = grantee.strip_prefix("user/").unwrap_or(grantee);
-            format!("cetcd access key disable {} {name}", quote(user))
+            command!("access key disable", user, name)
         }
         // The owner must know root's password, so this command asks for it.
-        PASSWORD if grantee == "root" => format!("cetcd auth password {instance_id} --region {region}"),
-        PASSWORD => format!(
-            "{RANDOM_PASSWORD_COMMAND} | cetcd auth user set --password-stdin --region {region} {instance_id} -- {}",
-            quote(grantee)
-        ),
-        CERTIFICATE => format!("cetcd credentials revoke {instance_id} {name} --region {region}"),
-        _ => format!("cetcd snapshot share {instance_id} {name} --region {region}"),
-    })
+        PASSWORD if grantee == "root" => command!("auth password", instance_id; "--region" = region),
+        PASSWORD => {
+            let set = command!("auth user set", instance_id, grantee; "--password-stdin", "--region" = region);
+            return Some(format!("{RANDOM_PASSWORD_COMMAND} | {}", ui.command(set)));
+        }
+        CERTIFICATE => command!("credentials revoke", instance_id, name; "--region" = region),
+        _ => command!("snapshot share", instance_id, name; "--region" = region),
+    };
+    Some(ui.command(command))
 }
 
 /// The CA rotation that revokes all these entries of one instance.
@@ -188,11 +188,10 @@ fn describe_rotation_impact(rotation: &RequiredRotation) -> String {
     format!("{start}{issued}, until you give it new credentials{own}:")
 }
 
-fn rotation_commands(entry: &RemainingAccess, rotation: &RequiredRotation) -> Vec<String> {
-    let replacement = if rotation.user_ca { "--overlap 0 --generated-ca" } else { "--overlap 0" };
-    let options = [rotation.end_overlap.then_some("--end-overlap"), rotation.replace.then_some(replacement)];
+fn rotation_commands(entry: &RemainingAccess, rotation: &RequiredRotation) -> Vec<CommandLine> {
+    let rotate = || command!("credentials rotate", entry.instance_id);
+    let end = rotation.end_overlap.then(|| rotate().flag("--end-overlap"));
+    let replace = rotation.replace.then(|| rotate().option("--overlap", 0).flag_if("--generated-ca", rotation.user_ca));
 
-    let region = quote(&entry.region);
-    let command = |options: &str| format!("cetcd credentials rotate {} {options} --region {region}", entry.instance_id);
-    options.into_iter().flatten().map(command).collect()
+    end.into_iter().chain(replace).map(|command| command.option("--region", &entry.region)).collect()
 }

@@ -9,6 +9,7 @@ use cetcd_api::actions::{
 };
 use cetcd_api::structures::Credentials;
 use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::Subcommand;
 use serde_json::json;
 
@@ -195,9 +196,8 @@ fn report_policies(ui: &Ui, role: &str, named: &[String], attached: Option<&[Str
     for kept in attached.iter().filter(|policy| !named.is_empty() && !named.contains(policy)) {
         inform!(
             ui,
-            "warning: {kept} is still attached. Remove it with `cetcd access role detach {} {}`.",
-            quote(kept),
-            quote(role)
+            "warning: {kept} is still attached. Remove it with `{}`.",
+            command!("access role detach", kept, role)
         );
     }
 }

@@ -5,7 +5,7 @@ use cetcd_api::actions::{
     AddUserRequest, AttachUserPolicyRequest, CreateAccessKeyRequest, DeleteAccessKeyRequest, DeleteUserRequest,
     ListAccessKeysRequest, ListUsersRequest, SignOutWebIdentityRequest, UpdateAccessKeyRequest,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
@@ -105,12 +105,12 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
             if policy.is_empty() {
                 inform!(
                     ui,
-                    "{name} has no permissions yet. Grant some with `cetcd access policy attach POLICY {}`.",
-                    quote(name)
+                    "{name} has no permissions yet. Grant some with `{}`.",
+                    command!("access policy attach", "POLICY", name)
                 );
             }
             show_key(ui, made.json_of(|f| f.secret_id), made.json_of(|f| f.secret_key))?;
-            inform!(ui, "To sign in with this key pair, {name} runs `cetcd login {}`.", quote(client.endpoint()));
+            inform!(ui, "To sign in with this key pair, {name} runs `{}`.", command!("login", client.endpoint()));
             Ok(())
         }
         Users::List => {
@@ -144,10 +144,10 @@ fn sign_out(client: &Client, name: &str) -> Result<()> {
     remaining::report_access_expiry(ui, answer.remaining_access.as_deref(), answer.remaining_access_count);
     inform!(
         ui,
-        "cetcd cannot list credentials that they got in another way, such as from a colleague or with a key pair that they \
-         created. Their changes to users, roles and policies also remain. Review their requests with `cetcd audit list \
-         --user {}`.",
-        quote(&login)
+        "cetcd cannot list credentials that they got in another way, such as from a colleague or with a key \
+         pair that they created. Their changes to users, roles and policies also remain. Review their \
+         requests with `{}`.",
+        command!("audit list"; "--user" = login)
     );
     Ok(())
 }

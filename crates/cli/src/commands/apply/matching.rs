@@ -7,7 +7,7 @@ use std::{
 
 use cetcd_api::structures::Etcd;
 
-use cetcd_text::trim;
+use cetcd_text::{command, trim};
 
 use super::{manifest::DesiredInstance, syntax::ManifestError};
 
@@ -50,8 +50,9 @@ pub fn match_to_instances(
             (Some(&index), _) if trim(&instances[index].name) != name => {
                 let Etcd { instance_id: id, name: actual, .. } = instances[index];
                 return refuse(format!(
-                    "{id} is named {actual}, not {name}. Remove `InstanceId` to describe another instance, or rename \
-                     this one with `cetcd settings {id} --name NAME`"
+                    "{id} is named {actual}, not {name}. Remove `InstanceId` to describe another instance, \
+                     or rename this one with `{}`",
+                    command!("settings", id; "--name" = "NAME")
                 ));
             }
             (Some(&index), _) | (None, &[index]) => Some(index),

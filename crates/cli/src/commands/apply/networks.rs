@@ -7,6 +7,7 @@ use cetcd_api::{
     actions::{DescribeEtcdInternetRequest, DisableEtcdInternetRequest, EnableEtcdInternetRequest},
 };
 use cetcd_core::recorded::internet::parse_network;
+use cetcd_text::command;
 use ipnet::IpNet;
 
 use super::{
@@ -57,9 +58,9 @@ pub fn compare(
     if open == allowed || (is_blank && !desired.blanks.contains(&FIELD)) {
         if let Some(is_public) = desired.is_public {
             let command = if is_public {
-                format!("internet enable {name} --allow CIDR")
+                command!("internet enable", name; "--allow" = "CIDR")
             } else {
-                format!("internet disable {name}")
+                command!("internet disable", name)
             };
             plan.unapplied.record_if_different("Internet.Enabled", found.enabled, is_public, &command);
         }
@@ -79,8 +80,9 @@ pub fn compare(
         let is_new = |one: &IpNet| !open.iter().any(|network| network.contains(one));
         anyhow::ensure!(
             found.anonymous != Some(true) || !allowed.iter().any(is_new),
-            "the clients of {name} need no credentials, so `apply` opens it to no further network. To do that, run \
-             `cetcd internet enable {name} --allow CIDR`"
+            "the clients of {name} need no credentials, so `apply` opens it to no further network. To do \
+             that, run `{}`",
+            command!("internet enable", name; "--allow" = "CIDR")
         );
         let request = EnableEtcdInternetRequest { instance_id, allowed_networks: wanted.to_vec() };
         plan.requests.insert(0, (Update::Open, cetcd_client::parameters(&request)?));
@@ -90,7 +92,10 @@ pub fn compare(
 
 fn skipped_networks_warning(name: &str, left_open: &[String], is_blank: bool) -> String {
     let next = if is_blank {
-        format!("To close it, run `cetcd internet disable {name}`, or write `{FIELD}: []` and use --update-networks.")
+        format!(
+            "To close it, run `{}`, or write `{FIELD}: []` and use --update-networks.",
+            command!("internet disable", name)
+        )
     } else {
         format!("To use the file's {FIELD}, run `cetcd apply` with --update-networks.")
     };

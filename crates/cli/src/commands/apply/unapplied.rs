@@ -11,8 +11,9 @@ use cetcd_api::{
     values::ChargeType,
 };
 use cetcd_client::Reply;
-use cetcd_core::{base::shell::quote, desired::policy::DEFAULT_POLICY};
+use cetcd_core::desired::policy::DEFAULT_POLICY;
 use cetcd_pki::CheckedCa;
+use cetcd_text::{CommandLine, command};
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -28,13 +29,13 @@ use crate::{
 
 /// The text fields that can be cleared, with their flags of `cetcd settings`.
 const CLEARABLE_FIELDS: [(&str, &str); 7] = [
-    ("Description", "description"),
-    ("CustomDomains", "custom-domains"),
-    ("CustomIPs", "custom-ips"),
-    ("PodSettings", "pod-settings"),
-    ("StorageClass", "storage-class"),
-    ("ServiceAnnotations", "service-annotations"),
-    ("MaintenanceWindow", "window"),
+    ("Description", "--description"),
+    ("CustomDomains", "--custom-domains"),
+    ("CustomIPs", "--custom-ips"),
+    ("PodSettings", "--pod-settings"),
+    ("StorageClass", "--storage-class"),
+    ("ServiceAnnotations", "--service-annotations"),
+    ("MaintenanceWindow", "--window"),
 ];
 const UNREADABLE_REASON: &str = "credentials are not read back";
 
@@ -73,11 +74,17 @@ impl Unapplied {
         !self.not_compared.is_empty()
     }
 
-    /// Records a field if its values differ. `command` is given without `cetcd`.
-    pub fn record_if_different(&mut self, field: &str, from: impl Into<Value>, to: impl Into<Value>, command: &str) {
+    /// Records a field if its values differ.
+    pub fn record_if_different(
+        &mut self,
+        field: &str,
+        from: impl Into<Value>,
+        to: impl Into<Value>,
+        command: &CommandLine,
+    ) {
         let (from, to) = (from.into(), to.into());
         if text(&from) != text(&to) {
-            self.not_applied.push(Differing { field: field.to_owned(), from, to, command: format!("cetcd {command}") });
+            self.not_applied.push(Differing { field: field.to_owned(), from, to, command: command.to_string() });
         }
     }
 
@@ -106,7 +113,7 @@ impl Unapplied {
 pub struct Comparison<'a> {
     pub client: &'a Client,
     pub id: &'a str,
-    /// The instance as commands name it, quoted for a shell.
+    /// The instance as commands name it.
     pub name: &'a str,
     pub found: &'a mut Unapplied,
 }
@@ -122,7 +129,7 @@ impl Comparison<'_> {
                 "Members",
                 in_force["Size"].clone(),
                 count,
-                &format!("resize {} {count}", self.name),
+                &command!("resize", self.name, count),
             );
         }
         let CreateEtcdInstanceRequest { client_ca, client_auth, root_password, advanced_settings, .. } =
@@ -149,11 +156,11 @@ impl Comparison<'_> {
                 _ if from == *to => {}
                 ARCHIVE_FIELD => self.compare_archive(*to == true)?,
                 "Description" => {
-                    let command = format!("settings {name} --description={}", quote(&text(to)));
+                    let command = command!("settings", name; "--description" = text(to));
                     self.found.record_if_different(field, from, to.clone(), &command);
                 }
                 "DeletionProtection" => {
-                    let command = format!("protect {name}{}", if *to == true { "" } else { " --off" });
+                    let command = command!("protect", name).flag_if("--off", *to != true);
                     self.found.record_if_different(field, from, to.clone(), &command);
                 }
                 _ => self.found.record_not_compared(field, "the cluster is attached"),
@@ -166,14 +173,14 @@ impl Comparison<'_> {
     pub fn compare_dependent_fields(&mut self, document: &Value, in_force: &Value) -> Result<()> {
         if lacks_lease_checkpoints(document, in_force) {
             let field = "LeaseCheckpoints";
-            self.found.record_if_different(field, false, document[field].clone(), &format!("upgrade {}", self.name));
+            self.found.record_if_different(field, false, document[field].clone(), &command!("upgrade", self.name));
         }
         let creation = manifest::create_request(document)?;
         let prepaid = ChargeType::Prepaid.as_str();
         let is_sent = creation.charge_type == Some(ChargeType::Prepaid) && in_force["ChargeType"] != prepaid;
         if let Some(wanted) = creation.charge_prepaid.filter(|_| !is_sent) {
             let request = json!({ "InstanceId": self.id, "ChargeType": prepaid, "PrepaidConfig": wanted });
-            let command = format!("api call ModifyEtcdConfiguration --json {}", quote(&request.to_string()));
+            let command = command!("api call", "ModifyEtcdConfiguration"; "--json" = request);
             for (field, to) in [("Period", json!(wanted.period)), ("RenewFlag", json!(wanted.renew_flag))] {
                 self.found.record_if_different(
                     &format!("ChargePrepaid.{field}"),
@@ -195,12 +202,12 @@ impl Comparison<'_> {
                 field,
                 in_force[field].clone(),
                 Value::Null,
-                &format!("settings {name} --{flag} ''"),
+                &command!("settings", name).option(flag, ""),
             );
         }
         if blanks.contains(&OPTIONS_FIELD) {
             for (option, value) in parse_options(&in_force[OPTIONS_FIELD])?.iter() {
-                let command = format!("settings {name} --option {option}=");
+                let command = command!("settings", name; "--option" = format!("{option}="));
                 self.found.record_if_different(&format!("{OPTIONS_FIELD}.{option}"), value, Value::Null, &command);
             }
         }
@@ -225,8 +232,8 @@ impl Comparison<'_> {
 
     fn compare_archive(&mut self, wanted: bool) -> Result<()> {
         if let Some(is_on) = self.is_archived()? {
-            let verb = if wanted { "enable" } else { "disable" };
-            self.found.record_if_different(ARCHIVE_FIELD, is_on, wanted, &format!("archive {verb} {}", self.name));
+            let command = CommandLine::new(if wanted { "archive enable" } else { "archive disable" });
+            self.found.record_if_different(ARCHIVE_FIELD, is_on, wanted, &command.argument(self.name));
         }
         Ok(())
     }
@@ -238,15 +245,15 @@ impl Comparison<'_> {
         let policy = reply.snapshot_policies.iter().flatten().find(|policy| policy.name == DEFAULT_POLICY);
         let current = json!(policy.map(|policy| &policy.backup_settings));
         let mut fields = vec![
-            ("BackupInterval", "interval", json!(wanted.backup_interval)),
-            ("MaxBackupCount", "keep", json!(wanted.max_backup_count)),
-            ("User", "user", json!(wanted.user)),
-            ("CosBucketName", "bucket", json!(wanted.cos_bucket_name)),
+            ("BackupInterval", "--interval", json!(wanted.backup_interval)),
+            ("MaxBackupCount", "--keep", json!(wanted.max_backup_count)),
+            ("User", "--user", json!(wanted.user)),
+            ("CosBucketName", "--bucket", json!(wanted.cos_bucket_name)),
         ];
         fields.retain(|(field, _, to)| !to.is_null() && text(to) != text(&current[field]));
-        let flags: Vec<_> = fields.iter().map(|(_, flag, to)| format!("--{flag} {}", quote(&text(to)))).collect();
-        let verb = if policy.is_some() { "modify" } else { "create" };
-        let command = format!("backup-policy {verb} {} {DEFAULT_POLICY} {}", self.name, flags.join(" "));
+        let verb = if policy.is_some() { "backup-policy modify" } else { "backup-policy create" };
+        let command = CommandLine::new(verb).argument(self.name).argument(DEFAULT_POLICY);
+        let command = fields.iter().fold(command, |command, (_, flag, to)| command.option(flag, text(to)));
         for (field, _, to) in fields {
             self.found.record_if_different(&format!("BackupSettings.{field}"), current[field].clone(), to, &command);
         }
@@ -263,8 +270,9 @@ impl Comparison<'_> {
         let mut all = reply.prometheus.iter().flatten();
         let current = all.find(|one| one.watched.iter().flatten().any(|watched| watched.instance_id == id));
         if let Some(new) = wanted.prometheus_creation_param {
-            let (subnet, days, user) = (quote(&new.subnet_id), new.data_retention, quote(&new.grafana_user_name));
-            let command = format!("prometheus attach {name} --new {subnet} --retention {days} --grafana-user {user}");
+            let days = new.data_retention;
+            let command = command!("prometheus attach", name; "--new" = new.subnet_id, "--retention" = days)
+                .option("--grafana-user", &new.grafana_user_name);
             for (field, to) in [("SubnetId", json!(new.subnet_id)), ("DataRetention", json!(days))] {
                 let path = format!("MonitorSettings.PrometheusCreationParam.{field}");
                 self.found.record_if_different(&path, json!(current)[field].clone(), to, &command);
@@ -273,8 +281,8 @@ impl Comparison<'_> {
             self.found.record_not_compared("GrafanaPassword", UNREADABLE_REASON);
         } else if let Some(to) = wanted.existed_prometheus_instance_id {
             let command = match to.as_str() {
-                "" => format!("prometheus detach {name}"),
-                other => format!("prometheus attach {name} {}", quote(other)),
+                "" => command!("prometheus detach", name),
+                other => command!("prometheus attach", name, other),
             };
             let from = current.map(|one| one.prometheus_id.as_str());
             self.found.record_if_different("MonitorSettings.ExistedPrometheusInstanceId", from, to, &command);
@@ -292,7 +300,7 @@ impl Comparison<'_> {
             Ok(checked) => {
                 let request = DescribeEtcdCertificatesRequest { instance_id: self.id.into() };
                 let Some(known) = self.look_up(FIELD, &request)? else { return Ok(()) };
-                let command = format!("credentials rotate {} --client-ca DIR", self.name);
+                let command = command!("credentials rotate", self.name; "--client-ca" = "DIR");
                 let from = known.requested_ca_fingerprint.as_deref();
                 self.found.record_if_different(FIELD, from, checked.chain_fingerprint.as_str(), &command);
             }

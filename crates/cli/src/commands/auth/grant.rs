@@ -8,8 +8,9 @@ use cetcd_api::{
     structures::EtcdPermission,
     values::ClientAuth,
 };
-use cetcd_core::{Entropy, base::shell::quote};
+use cetcd_core::Entropy;
 use cetcd_server::system::SystemEntropy;
+use cetcd_text::command;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Serialize;
 
@@ -174,10 +175,8 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
         }
         None => inform!(
             ui,
-            "The role {name} allows: {allowed}. The user keeps its password. To change that, run `cetcd auth user set \
-             {} {} --password`.",
-            quote(id),
-            quote(name)
+            "The role {name} allows: {allowed}. The user keeps its password. To change that, run `{}`.",
+            command!("auth user set", id, name; "--password")
         ),
     }
     if !other_roles.is_empty() {

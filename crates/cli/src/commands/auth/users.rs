@@ -12,7 +12,7 @@ use cetcd_api::{
     structures::{EtcdPermission, EtcdRole},
     values::ClientAuth,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
@@ -208,8 +208,8 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
             if answer.certificates.as_ref().is_some_and(|accepted| !accepted.is_empty()) {
                 inform!(
                     ui,
-                    "warning: some members still accept them. Check with `cetcd credentials list {}`.",
-                    quote(id)
+                    "warning: some members still accept them. Check with `{}`.",
+                    command!("credentials list", id)
                 );
             }
             Ok(())
@@ -233,36 +233,34 @@ fn announce_lockout(client: &Client, id: &str, name: &str) {
 
     let mut candidates = (2..=users.len() + 2).map(|number| format!("{name}-{number}"));
     let next = candidates.find(|next| users.iter().all(|user| user.name != *next)).unwrap_or_default();
-    let roles: Vec<String> = user.roles.iter().map(|role| format!(" --role {}", quote(role))).collect();
-    let id = quote(id);
+    let add = command!("auth user set", id, next).options("--role", &user.roles).flag("--password");
     inform!(
         ui,
         "warning: a new password locks out the clients that log in as {} with the old one, at once. To change it without \
          an outage, do this instead:",
         one_line(name)
     );
-    inform!(ui, "  1. cetcd auth user set {id} {}{} --password", quote(&next), one_line(&roles.concat()));
+    inform!(ui, "  1. {}", ui.command(add));
     inform!(ui, "  2. Switch the clients to the user {}.", one_line(&next));
-    inform!(ui, "  3. cetcd auth user delete {id} {}", quote(name));
+    inform!(ui, "  3. {}", ui.command(command!("auth user delete", id, name)));
 }
 
 /// Explains how a user without a new password logs in. The change has succeeded, so a failed lookup is not an error.
 fn explain_login(client: &Client, id: &str, name: &str) {
     let ui = client.ui();
     let Ok(auth) = client_needs::fetch_client_auth(client, id) else { return };
-    let id = quote(id);
-    let name = quote(name);
 
     if auth == ClientAuth::Certificate {
         inform!(
             ui,
-            "{name} can log in with a client certificate and no password. Issue one with `cetcd credentials issue {id} \
-             --user {name}`."
+            "{name} can log in with a client certificate and no password. Issue one with `{}`.",
+            command!("credentials issue", id; "--user" = name)
         );
     } else {
         inform!(
             ui,
-            "A new user needs a password to log in. Set one with `cetcd auth user set {id} {name} --password`."
+            "A new user needs a password to log in. Set one with `{}`.",
+            command!("auth user set", id, name; "--password")
         );
     }
 }

@@ -11,11 +11,12 @@ use cetcd_api::{
 use cetcd_client::Document;
 use cetcd_core::Entropy;
 use cetcd_server::system::SystemEntropy;
+use cetcd_text::command;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    address::{self, Addresses},
+    address::Addresses,
     client::{Client, Error},
     client_needs::{self, Connection},
     commands::{auth, credentials},
@@ -52,18 +53,18 @@ pub(super) struct Flags {
 }
 
 /// The last lines of `create`.
-pub(super) fn connection_instructions(id: &str, auth: ClientAuth, addresses: &Addresses) -> String {
+pub(super) fn connection_instructions(ui: &Ui, id: &str, auth: ClientAuth, addresses: &Addresses) -> String {
     let endpoint = addresses.public().or(addresses.reachable());
     let Some((endpoint, sentence)) = endpoint.zip(client_needs::auth_explanation(auth)) else {
-        return addresses.creation_summary();
+        return addresses.creation_summary(ui);
     };
 
     let files = endpoint.starts_with("https:").then(|| credentials::TLS_FILES.map(|name| Path::new("tls").join(name)));
     let mut lines = vec![addresses.summary(), sentence.to_owned()];
     if files.is_some() {
         lines.push(format!(
-            "Clients need the CA certificate: {} credentials {id} --write tls",
-            address::command_prefix()
+            "Clients need the CA certificate: {}",
+            ui.command(command!("credentials", id; "--write" = "tls"))
         ));
     }
     let connection = Connection { auth, endpoint: endpoint.to_owned(), files, login: None };

@@ -116,7 +116,7 @@ impl CredentialsDir {
         if self.addresses.public().is_none() && is_loopback(&self.elsewhere) {
             let command = self.addresses.command_to_open();
             let advice = format!("For other machines, first run `{command}`, which prints the address to use.");
-            confirm::print_wrapped(ui, &ui.with_names(&advice));
+            confirm::print_wrapped(ui, &advice);
         }
         Ok(())
     }

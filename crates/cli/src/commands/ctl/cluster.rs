@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, Result};
 use cetcd_api::{actions::DescribeEtcdMembersRequest, structures::Etcd};
 use cetcd_endpoint::select;
+use cetcd_text::command;
 
 use crate::{address::is_loopback, client::Client, output::inform};
 
@@ -29,9 +30,10 @@ pub fn expand_cluster_flag(
             Ok(urls) => return (urls.join(","), others),
             Err(error) => inform!(
                 client.ui(),
-                "warning: --cluster may repeat or miss members: {error:#}. `cetcd status {0}` and `cetcd defrag {0}` \
+                "warning: --cluster may repeat or miss members: {error:#}. `{}` and `{}` \
                  cover each member once.",
-                instance.instance_id
+                command!("status", instance.instance_id),
+                command!("defrag", instance.instance_id)
             ),
         }
     }

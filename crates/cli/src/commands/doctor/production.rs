@@ -9,6 +9,7 @@ use cetcd_core::{
 };
 use cetcd_server::{production::inspect_setup, settings::Settings, state};
 use cetcd_store::records;
+use cetcd_text::command;
 
 use super::CheckOutcome;
 
@@ -54,10 +55,11 @@ fn anonymous_access_notice(settings: &Settings, instances: &[Instance]) -> Optio
     let networks: Vec<String> = first.spec.cluster.internet.as_ref()?.allowed.iter().map(ToString::to_string).collect();
     Some(format!(
         "{0} is open to every client in {1}, without credentials (instances like it: {2}). To require a password, run \
-         `cetcd auth enable {0}`",
+         `{3}`",
         first.id,
         networks.join(", "),
-        open.len()
+        open.len(),
+        command!("auth enable", first.id)
     ))
 }
 
@@ -75,7 +77,7 @@ fn archive_advice(settings: &Settings, instances: &[Instance]) -> String {
 
     let lacking: Vec<&Instance> = instances.iter().filter(|instance| lacks_archive(instance)).collect();
     if let Some(first) = lacking.first() {
-        steps.push(format!("run `cetcd archive enable {}` (instances without it: {})", first.id, lacking.len()));
+        steps.push(format!("run `{}` (instances without it: {})", command!("archive enable", first.id), lacking.len()));
     }
     format!("turn on the archive, without which history and undo end at the last compaction: {}", steps.join(", and "))
 }

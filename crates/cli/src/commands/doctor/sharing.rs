@@ -17,6 +17,7 @@ use cetcd_store::{
     ownership,
     state::{recover, store_identity},
 };
+use cetcd_text::command;
 use tokio::time::{Duration, timeout};
 
 const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -58,9 +59,10 @@ pub(super) async fn other_store_warning(settings: &Settings, dir: &Path, state: 
     {
         bail!(
             "this service has the store {own}, but the members' data here belongs to {0}. If the wrong store was \
-             recovered, stop the service and run `cetcd store recover --from {0}`, or set store.recover and \
+             recovered, stop the service and run `{1}`, or set store.recover and \
              store.recoverFrom in the Helm chart",
-            fitting.identity
+            fitting.identity,
+            command!("store recover"; "--from" = fitting.identity)
         );
     }
     Ok(Some(format!(

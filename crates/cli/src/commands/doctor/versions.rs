@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use cetcd_core::{EtcdVersion, report::advisory};
 use cetcd_etcd::{Installer, import_command, lines};
 use cetcd_server::{advisories, serve, settings::Settings};
+use cetcd_text::command;
 
 use super::CheckOutcome;
 use crate::commands::offers::describe_bug;
@@ -80,10 +81,11 @@ fn patch_advice(settings: &Settings, version: &EtcdVersion) -> String {
     let step = if runs_only_pods(settings) {
         "add it to the chart's `etcd.versions`, or to `kubernetes.images`".to_owned()
     } else if settings.etcd.download {
-        format!("run `cetcd versions add {patch}`")
+        format!("run `{}`", command!("versions add", patch))
     } else {
         format!(
-            "run `cetcd versions add {patch}` on a connected machine, export it, and run `{}` here",
+            "run `{}` on a connected machine, export it, and run `{}` here",
+            command!("versions add", patch),
             import_command()
         )
     };

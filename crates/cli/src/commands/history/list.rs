@@ -7,6 +7,7 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::{History, call_until_ready, print_coverage};
 use crate::{
@@ -68,18 +69,19 @@ pub fn run(client: &Client, history: &History, prefix: Option<String>) -> Result
         }
     }
     if !reply.changes.is_empty() {
-        let id = quote(&history.id);
         crate::confirm::print_wrapped(
             ui,
-            &format!("--change ID shows the differences, and `cetcd undo {id} --change ID` reverts them."),
+            &format!(
+                "--change ID shows the differences, and `{}` reverts them.",
+                command!("undo", history.id; "--change" = "ID")
+            ),
         );
     }
     if let Some(folded) = reply.changes.iter().find(|change| change.change_count > 1) {
         inform!(
             ui,
-            "To list the changes on a line that has several, run: cetcd history {} --open {}",
-            quote(&history.id),
-            folded.id
+            "To list the changes on a line that has several, run: {}",
+            ui.command(command!("history", history.id; "--open" = folded.id))
         );
     }
     if let Some(next) = &reply.next {

@@ -8,6 +8,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     Code,
     actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, SetEtcdKeyRequest},
+    limits,
     structures::EtcdKey,
 };
 use cetcd_client::Reply;
@@ -15,7 +16,6 @@ use cetcd_client::Reply;
 use super::{
     Keys,
     folder::Entry,
-    route::MAX_API_VALUE_BYTES,
     source::{Page, Pair},
 };
 use crate::{
@@ -24,7 +24,6 @@ use crate::{
     external::is_external,
     key_text::escape_key,
     names,
-    rate_limit::retry_if_rate_limited,
 };
 
 const USE_ETCDCTL_ADVICE: &str = "Run etcdctl with your own credentials";
@@ -64,7 +63,7 @@ impl<'a> AttachedCluster<'a> {
     /// Reads from the same history as the earlier requests.
     fn send(&self, mut request: DescribeEtcdKeysRequest) -> Result<Reply<DescribeEtcdKeysResponse>> {
         request.based_on = self.basis.borrow().parameter(false);
-        let page = retry_if_rate_limited(|| self.client.call(&request)).map_err(basis::explain_refusal)?;
+        let page = self.client.call(&request).map_err(basis::explain_refusal)?;
         self.basis.borrow_mut().observe(page.branch.as_deref(), page.revision);
         Ok(page)
     }
@@ -96,8 +95,6 @@ impl<'a> AttachedCluster<'a> {
             (Vec::from_iter(self.read(key)?), false)
         };
 
-        // Later messages quote keys, and a key may look like the instance's ID.
-        self.client.ui().disable_name_substitution();
         let complete = |found: &EtcdKey| {
             let pair = Pair::decode(found)?;
             ensure!(
@@ -156,16 +153,15 @@ impl<'a> AttachedCluster<'a> {
     pub fn prepare_put(&self, request: &mut SetEtcdKeyRequest, key: &[u8], value_bytes: usize) -> Result<()> {
         ensure!(request.ttl_seconds.is_none(), Self::unsupported_flag_message("--ttl"));
         ensure!(
-            value_bytes <= MAX_API_VALUE_BYTES,
+            value_bytes <= limits::MAX_VALUE_BYTES,
             "the value is over 64 KiB, the limit for an attached cluster. {USE_ETCDCTL_ADVICE}"
         );
 
         request.unconditional = None;
         request.mod_revision = Some(0);
         request.mod_revision = Some(self.current_mod_revision(key, || self.client.check_with_dry_run(&*request))?);
-        retry_if_rate_limited(|| self.client.check_with_dry_run(&*request))?;
+        self.client.check_with_dry_run(&*request)?;
 
-        self.client.ui().disable_name_substitution();
         Ok(())
     }
 
@@ -180,10 +176,9 @@ impl<'a> AttachedCluster<'a> {
         request.mod_revision = Some(1);
         request.mod_revision = Some(self.current_mod_revision(key, || self.client.check_with_dry_run(&*request))?);
         if request.mod_revision > Some(0) {
-            retry_if_rate_limited(|| self.client.check_with_dry_run(&*request))?;
+            self.client.check_with_dry_run(&*request)?;
         }
 
-        self.client.ui().disable_name_substitution();
         Ok(())
     }
 }

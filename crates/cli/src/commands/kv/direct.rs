@@ -9,7 +9,7 @@ use std::sync::{
 use anyhow::{Context, Result, anyhow, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{Code, actions::DescribeEtcdCredentialsRequest, structures::EtcdCredential, values::KeyCommand};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use etcd_client::{GetOptions, GetResponse, ResponseHeader};
 use tokio::runtime::Runtime;
 
@@ -116,11 +116,9 @@ impl DirectSession {
         // The worker answers etcd's pings while this thread waits for a person or a slow pipe.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let etcd = runtime.block_on(connection::open(&endpoint, credential.as_ref()));
-        let etcd = etcd.with_context(|| format!("cannot use {id} at {endpoint} (see `cetcd status {}`)", quote(id)));
+        let etcd = etcd.with_context(|| format!("cannot use {id} at {endpoint} (see `{}`)", command!("status", id)));
         let etcd = etcd.map_err(|error| DirectReason::new(detour.reason).explain_failure(ui, error))?;
 
-        // Later messages quote keys, and a key may look like the instance's ID.
-        ui.disable_name_substitution();
         Ok(Self { etcd, runtime, endpoint, credential, cluster_id: OnceLock::new(), revision: 0.into() })
     }
 

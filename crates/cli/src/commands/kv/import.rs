@@ -19,7 +19,7 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_cluster::import::MAX_KEYS;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use serde::Serialize;
 
 use self::{
@@ -37,7 +37,7 @@ use super::{
     with_limit_hint,
 };
 use crate::{
-    address::{Choice, command_prefix},
+    address::Choice,
     basis::{Basis, only_if_replaced},
     client::{Client, unless_refused},
     confirm,
@@ -140,7 +140,7 @@ pub fn run(client: &Client, import: &Import) -> Result<()> {
         return exit::with_code(if preview.has_difference() { Exit::Differs } else { Exit::Done });
     }
 
-    source.require_room(client, &preview, &quote(&import.id))?;
+    source.require_room(client, &preview, &import.id)?;
     let command = if import.prune { KeyCommand::Prune } else { KeyCommand::Import };
     let route = choose_route(client, import, &preview, key)?;
     let session = route.connect(client, Purpose { command, is_preview: client.is_dry_run(), ..purpose })?;
@@ -183,7 +183,7 @@ fn write(
     }
     basis.observe(None, sessions.iter().map(|session| session.highest_revision()).max().unwrap_or(0));
 
-    let undo = (total > MAX_KEYS).then(|| undo_command(import));
+    let undo = (total > MAX_KEYS).then(|| command!("undo", import.id));
     let mut outcome = Sender::new(client, id, session, basis.clone(), undo).send_all(spool, total)?;
     basis.observe(None, outcome.revisions.iter().copied().max().unwrap_or(0));
 
@@ -214,10 +214,6 @@ fn confirm_history(client: &Client, id: &str, basis: &mut Basis, sessions: &[&Di
     // The first request after a member's restart can fail on the old connection.
     let check = |session: &&DirectSession| session.check_history().or_else(|_| session.check_history());
     sessions.iter().try_for_each(check)
-}
-
-fn undo_command(import: &Import) -> String {
-    format!("{} undo {}", command_prefix(), quote(&import.id))
 }
 
 impl Import {
@@ -260,10 +256,11 @@ fn confirm_changes(client: &Client, instance: &Etcd, preview: &Preview) -> Resul
 
 /// Prints the way back, and fails unless every planned change was made.
 fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Result<()> {
-    let name = quote(&import.id);
     // The way back comes first, because a closed stdout ends the command.
     let is_replaced = outcome.is_replaced();
-    let undo_commands = if is_replaced { Vec::new() } else { rollback::commands(&undo_command(import), &outcome) };
+    let undos = if is_replaced { Vec::new() } else { rollback::change_ids(&outcome) };
+    let undo_commands: Vec<String> =
+        undos.iter().map(|ids| ui.command(command!("undo", import.id).options("--change", ids))).collect();
     match undo_commands.as_slice() {
         [] => {}
         [command] => inform!(ui, "To undo the import, run: {command}"),
@@ -276,7 +273,7 @@ fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Resu
         let remedy = if outcome.is_recorded() {
             "The undo includes them".to_owned()
         } else {
-            format!("The undo leaves them, and `cetcd history {name}` lists them")
+            format!("The undo leaves them, and `{}` lists them", command!("history", import.id))
         };
         inform!(ui, "The failed request may have changed further keys. {remedy}.");
     }
@@ -313,7 +310,7 @@ fn report(ui: &Ui, import: &Import, preview: &Preview, outcome: Outcome) -> Resu
         } else {
             format!("the import stopped after at least {done} of {total} keys (run it again for the rest)")
         };
-        return Err(with_limit_hint(error, &name).context(stopped));
+        return Err(with_limit_hint(error, &import.id).context(stopped));
     }
     ensure!(
         changed.is_empty(),
@@ -395,24 +392,24 @@ impl HostedReader<'_> {
         members.filter_map(|member| member.database_in_use).max().unwrap_or(0)
     }
 
-    /// Refuses an import that the instance's limits would stop half-way. `name` is the instance, quoted for a shell.
+    /// Refuses an import that the instance's limits would stop half-way. `name` is the instance.
     fn require_room(&self, client: &Client, preview: &Preview, name: &str) -> Result<()> {
         let Some(limits) = instance_limits(client, &self.instance) else { return Ok(()) };
         let (bytes, key) = &preview.largest;
         ensure!(
             *bytes <= limits.max_request_bytes,
-            "nothing was changed: {} needs a request of {bytes} bytes, and the limit is {}. To raise it, run `cetcd \
-             settings {name} --max-request-bytes BYTES`",
+            "nothing was changed: {} needs a request of {bytes} bytes, and the limit is {}. To raise it, run `{}`",
             escape_key(key),
-            limits.max_request_bytes
+            limits.max_request_bytes,
+            command!("settings", name; "--max-request-bytes" = "BYTES")
         );
         let (needed, free) = (preview.bytes, limits.quota_bytes.saturating_sub(self.used_bytes(client)));
         ensure!(
             needed <= free,
-            "nothing was changed: the keys need about {}, and the quota has {} left. To raise it, run `cetcd settings {name} \
-             --disk-size GB`",
+            "nothing was changed: the keys need about {}, and the quota has {} left. To raise it, run `{}`",
             format_bytes(needed),
-            format_bytes(free)
+            format_bytes(free),
+            command!("settings", name; "--disk-size" = "GB")
         );
         Ok(())
     }

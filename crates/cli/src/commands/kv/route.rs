@@ -2,7 +2,7 @@
 //! it is never repeated on the other route.
 
 use anyhow::{Result, anyhow};
-use cetcd_api::{Action, Code, RequestOf};
+use cetcd_api::{Action, Code, RequestOf, limits};
 use cetcd_client::Reply;
 use cetcd_core::report::suggestion::Suggestion;
 
@@ -12,13 +12,7 @@ use crate::{
     basis,
     client::{Client, Error},
     output::inform,
-    rate_limit::retry_if_rate_limited,
 };
-
-/// The largest value that SetEtcdKey accepts, in bytes.
-pub const MAX_API_VALUE_BYTES: usize = 64 << 10;
-/// The largest key that SetEtcdKey accepts, in bytes.
-const MAX_API_KEY_BYTES: usize = 3072;
 
 /// How a write reaches the cluster.
 pub enum Route {
@@ -39,24 +33,20 @@ impl Route {
         if address.is_some() {
             return Ok(Self::Direct(DirectReason::for_address()));
         }
-        if key > MAX_API_KEY_BYTES || value > MAX_API_VALUE_BYTES {
-            return Ok(Self::Direct(DirectReason::new(
-                "The API takes keys of up to 3 KiB and values of up to 64 KiB.",
-            )));
+        if key > limits::MAX_KEY_BYTES || value > limits::MAX_VALUE_BYTES {
+            let [key, value] = [limits::MAX_KEY_BYTES, limits::MAX_VALUE_BYTES].map(|bytes| bytes >> 10);
+            let reason = format!("The API takes keys of up to {key} KiB and values of up to {value} KiB.");
+            return Ok(Self::Direct(DirectReason::new(reason)));
         }
 
-        let Err(error) = retry_if_rate_limited(|| client.check_with_dry_run(request)) else { return Ok(Self::Api) };
+        let Err(error) = client.check_with_dry_run(request) else { return Ok(Self::Api) };
         DirectReason::from_refusal(error).map(Self::Direct)
     }
 
     /// If the route is direct, connects to etcd and informs the user. Fails if a policy denies the change.
     pub fn connect(self, client: &Client, purpose: Purpose<'_>) -> Result<Option<DirectSession>> {
         let ui = client.ui();
-        let Self::Direct(detour) = self else {
-            // Later messages quote keys, and a key may look like the instance's ID.
-            ui.disable_name_substitution();
-            return Ok(None);
-        };
+        let Self::Direct(detour) = self else { return Ok(None) };
 
         let reason = detour.reason.clone();
         let session = DirectSession::open(client, purpose, detour)?;
@@ -67,7 +57,7 @@ impl Route {
 
 /// Sends a write through the API. A failure of etcd has the same exit code as on the direct route.
 pub fn send<A: Action>(client: &Client, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
-    retry_if_rate_limited(|| client.call(request)).map_err(explain_failure)
+    client.call(request).map_err(explain_failure)
 }
 
 /// Whether the service refused a write before it began, because a task is changing the instance.

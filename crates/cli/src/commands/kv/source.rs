@@ -26,7 +26,6 @@ use crate::{
     client::{Client, Error},
     commands::ctl,
     names,
-    rate_limit::retry_if_rate_limited,
 };
 
 /// The maximum total size of the keys in a request to the API.
@@ -249,15 +248,13 @@ impl<'a> HostedReader<'a> {
             based_on: self.basis.parameter(false),
             ..request
         };
-        let reply = match retry_if_rate_limited(|| self.client.call(&request)) {
+        let reply = match self.client.call(&request) {
             Ok(reply) => reply,
             Err(error) => return self.switch_to_direct(direct_reason_for(error)?).map(|()| None),
         };
 
         self.basis.observe(reply.branch.as_deref(), reply.revision);
 
-        // Later messages quote keys, and a key may look like the instance's ID.
-        self.client.ui().disable_name_substitution();
         Ok(Some(reply))
     }
 

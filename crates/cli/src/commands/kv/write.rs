@@ -8,7 +8,6 @@ use cetcd_api::{
     actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, SetEtcdKeyRequest, SetEtcdKeyResponse},
     values::KeyCommand,
 };
-use cetcd_core::base::shell::quote;
 use etcd_client::{DeleteOptions, GetOptions, GetResponse, PutOptions, ResponseHeader};
 use serde::Serialize;
 
@@ -27,7 +26,6 @@ use crate::{
     confirm::{self, BackupSummary},
     key_text::escape_key,
     output::{Ui, inform},
-    rate_limit::retry_if_rate_limited,
 };
 
 /// The outcome of a change, for programs.
@@ -104,10 +102,10 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
     }
 
     let is_attached = matches!(writer, Writer::Attached);
-    let explain = |error| with_limit_hint(error, &quote(&target.id));
+    let explain = |error| with_limit_hint(error, &target.id);
     let changed = match writer {
         Writer::Api => Changed::from_put_reply(&*route::send(client, &request).map_err(explain)?),
-        Writer::Attached => Changed::from_put_reply(&*retry_if_rate_limited(|| client.call(&request))?),
+        Writer::Attached => Changed::from_put_reply(&*client.call(&request)?),
         Writer::Direct(mut session) => session.put(key, value, ttl).map_err(explain)?,
     };
 
@@ -184,7 +182,7 @@ pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> 
             Changed { deleted: reply.deleted_count, revision: reply.revision, ..Changed::default() }
         }
         Writer::Attached => {
-            let reply = exists.then(|| retry_if_rate_limited(|| client.call(&request))).transpose()?;
+            let reply = exists.then(|| client.call(&request)).transpose()?;
             Changed {
                 deleted: Some(exists.into()),
                 revision: reply.and_then(|reply| reply.revision),

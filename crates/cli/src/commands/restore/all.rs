@@ -24,6 +24,7 @@ use cetcd_service::{
     accounts::{ROOT_ACCOUNT, keys},
 };
 use cetcd_store::records;
+use cetcd_text::command;
 use clap::CommandFactory;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -286,8 +287,8 @@ impl Target {
                             return Ok(Poll::Done(NeededAction::Nothing("it is hibernated")));
                         }
                         Some(_) => bail!(
-                            "it is hibernated, and its members lack their data; run `cetcd wake {id} --no-wait`, then \
-                             repeat this command"
+                            "it is hibernated, and its members lack their data; run `{}`, then repeat this command",
+                            command!("wake", id; "--no-wait")
                         ),
                         None => "it is hibernated, and it is unknown whether its members have their data".to_owned(),
                     }
@@ -299,11 +300,12 @@ impl Target {
                     let step = recovery::suggested_restore(&self.client, id);
                     let discard = step.map(|step| format!(", or discard that data with `{}`", step.command(id)));
                     format!(
-                        "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`{}",
+                        "it has no quorum, but a member may have newer data than any snapshot; see `{}`{}",
+                        command!("status", id),
                         discard.unwrap_or_default()
                     )
                 }
-                (None, None) => format!("it is {status} and has no cluster yet; see `cetcd status {id}`"),
+                (None, None) => format!("it is {status} and has no cluster yet; see `{}`", command!("status", id)),
             };
             Ok(Poll::Pending(blocker))
         })

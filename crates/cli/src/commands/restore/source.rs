@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cetcd_api::actions::DescribeEtcdRecoveryResponse;
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::Restore;
 use crate::{
@@ -52,7 +52,7 @@ pub(super) fn prompt_for_missing_arguments(global: &Global, wanted: &Restore, id
         if let Ok(found) = found {
             choice::list(ui, &HEADINGS, choices(&found).into_iter().map(|(_, row)| row).collect());
         }
-        let example = format!("cetcd restore {} --at latest --new NAME", quote(id));
+        let example = command!("restore", id; "--at" = "latest", "--new" = "NAME");
         return Err(UsageError(format!("the restore needs the name of a snapshot or --at, as in `{example}`")).into());
     }
 
@@ -85,7 +85,7 @@ fn fetch_restorable_data(client: &Client, id: &str) -> Result<DescribeEtcdRecove
         );
     }
     if found.snapshots.len() > MAX_LISTED_SNAPSHOTS {
-        inform!(ui, "These are the newest snapshots. `cetcd snapshot list {}` lists all.", quote(id));
+        inform!(ui, "These are the newest snapshots. `{}` lists all.", command!("snapshot list", id));
     }
     Ok((*found).clone())
 }

@@ -67,14 +67,14 @@ pub(super) fn labelled_lines(client: &Client, found: &StatusResponses) -> Result
         ("Backups", backup_facts(recovery.as_ref(), &stored)),
     ];
     let why_off = stored.archive.filter(|archive| archive.state == "disabled" && !archive.message.is_empty());
-    lines.extend(why_off.map(|archive| ("", vec![ui.with_names(&archive.message)])));
+    lines.extend(why_off.map(|archive| ("", vec![ui.with_commands(&archive.message)])));
     if let Some(recovery) = &recovery {
         let is_summarized = recovery.newest.is_some() && recovery.state != "serving";
         let summary = is_summarized.then(|| ui.localize_times(&recovery.summary, recovery.summary_spans.as_deref()));
         let omissions =
             recovery.omissions.iter().map(|one| ui.localize_times(&one.message, one.message_spans.as_deref()));
         let sentences = summary.into_iter().chain(omissions).chain(stale_archive_notice(ui, recovery));
-        lines.extend(sentences.map(|text| ("", vec![ui.with_names(&text)])));
+        lines.extend(sentences.map(|text| ("", vec![ui.with_commands(&text)])));
     }
     Ok(lines)
 }

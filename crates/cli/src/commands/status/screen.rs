@@ -47,7 +47,7 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
         let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
         problems(health).iter().try_for_each(|problem| print_problem(ui, problem, &statuses))?;
         failure.iter().try_for_each(|text| print_paragraph(ui, text))?;
-        hibernate::describe(id, health).iter().try_for_each(|text| print_paragraph(ui, text))?;
+        hibernate::describe(ui, id, health).iter().try_for_each(|text| print_paragraph(ui, text))?;
         // A pause is among the problems already.
         if health.activity.as_ref().is_some_and(|activity| activity.reason_is_pause != Some(true)) {
             print_activity(ui, health)?;
@@ -56,7 +56,9 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     migrate::summary(client, id).iter().try_for_each(|text| print_paragraph(ui, text))?;
 
     let mut lines = facts::labelled_lines(client, found)?;
-    lines.extend(version_notice(health).filter(|_| !is_outage).map(|notice| ("Version", vec![ui.with_names(notice)])));
+    lines.extend(
+        version_notice(health).filter(|_| !is_outage).map(|notice| ("Version", vec![ui.with_commands(notice)])),
+    );
     say!(ui, "")?;
     for (label, facts) in lines.iter().filter(|(_, facts)| !facts.is_empty()) {
         say!(ui, "{}", labelled_line(label, LABEL_WIDTH, facts))?;

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use cetcd_backup::Error;
 use cetcd_server::storage;
 use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_text::command;
 use serde_json::json;
 
 use crate::{Global, commands::audit, confirm, output::inform};
@@ -48,6 +49,10 @@ pub(super) async fn run(global: &Global, options: AcceptFolder) -> Result<()> {
     );
     known.forget_recorded_folder()?;
     audit::record(ui, &dir, "store accept-folder", ROOT_ACCOUNT, json!({ "Location": location }));
-    inform!(ui, "Accepted {location}. Archives continue by themselves. Back up each other instance: cetcd backup ID");
+    inform!(
+        ui,
+        "Accepted {location}. Archives continue by themselves. Back up each other instance: {}",
+        ui.command(command!("backup", "ID"))
+    );
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use cetcd_server::settings::Settings;
 use cetcd_store_admin::claim::PendingClaim;
+use cetcd_text::command;
 use serde_json::json;
 
 use crate::{Global, confirm, output::inform};
@@ -59,8 +60,9 @@ async fn list_or_claim(global: &Global, options: &Claim, settings: &Settings) ->
         inform!(
             ui,
             "This service may be a clone. It backs up to {}, and only reads the backup storage elsewhere. Never claim it on a \
-             clone. If the original is gone for good: cetcd store claim --all",
-            prefix.location()
+             clone. If the original is gone for good: {}",
+            prefix.location(),
+            ui.command(command!("store claim"; "--all"))
         );
     } else if read_only.is_empty() {
         inform!(ui, "No backup location is read-only for this service.");
@@ -68,7 +70,8 @@ async fn list_or_claim(global: &Global, options: &Claim, settings: &Settings) ->
         inform!(
             ui,
             "They may belong to a service that this one was recovered or copied from. Never claim them on a clone. If no \
-             other service needs them: cetcd store claim --all"
+             other service needs them: {}",
+            ui.command(command!("store claim"; "--all"))
         );
     }
 

@@ -9,6 +9,7 @@ use cetcd_store_admin::{
     discard_clone::{Clones, Discard},
     format_utc,
 };
+use cetcd_text::command;
 use serde_json::json;
 
 use crate::{
@@ -68,7 +69,11 @@ fn list(global: &Global, main: &str, found: &[ClonePrefixSummary]) -> Result<()>
     if found.is_empty() {
         inform!(ui, "No clone has backups in {main}.");
     } else {
-        inform!(ui, "To delete the backups of a clone that is gone: cetcd store discard-clone URL");
+        inform!(
+            ui,
+            "To delete the backups of a clone that is gone: {}",
+            ui.command(command!("store discard-clone", "URL"))
+        );
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use cetcd_api::{
     actions::{DescribeEtcdKeysRequest, DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
     structures::EtcdChange,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 
 use crate::{
@@ -123,14 +123,16 @@ impl Undo {
             return Ok(());
         }
 
-        let instance = quote(&self.id);
+        let undo = command!("undo", self.id);
         let (needed, example) = match self.key.as_deref().filter(|key| looks_like_change_id(key)) {
-            Some(id) => ("a change's ID needs --change", format!("--change {}", quote(id))),
-            None if has_keys => ("keys need --deleted, --to or --from-snapshot", "KEY --deleted".to_owned()),
-            None if has_target => ("the undo needs a key or --prefix", "KEY --deleted".to_owned()),
-            None => ("the undo needs a change from `cetcd history`", "--change ID".to_owned()),
+            Some(id) => ("a change's ID needs --change", undo.option("--change", id)),
+            None if has_keys => {
+                ("keys need --deleted, --to or --from-snapshot", undo.argument("KEY").flag("--deleted"))
+            }
+            None if has_target => ("the undo needs a key or --prefix", undo.argument("KEY").flag("--deleted")),
+            None => ("the undo needs a change from `cetcd history`", undo.option("--change", "ID")),
         };
-        Err(UsageError(format!("{needed}, as in `cetcd undo {instance} {example}`")).into())
+        Err(UsageError(format!("{needed}, as in `{example}`")).into())
     }
 
     /// Whether the arguments name neither keys nor a time.
@@ -188,10 +190,4 @@ impl Undo {
         }
         Ok(request)
     }
-}
-
-/// The command that repeats this undo. It names a revision, because a relative time or the most recent deletion would
-/// select something else later.
-pub(super) fn command_line(request: &UndoEtcdKeysRequest) -> String {
-    request.to_command_line(quote)
 }

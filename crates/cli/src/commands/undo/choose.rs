@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cetcd_api::{actions::DescribeEtcdChangesRequest, structures::EtcdChange};
-use cetcd_core::base::shell::quote;
+use cetcd_text::command;
 
 use super::Undo;
 use crate::{
@@ -48,10 +48,13 @@ fn recent_changes(client: &Client, id: &str) -> Result<Vec<EtcdChange>> {
         print_wrapped(ui, &format!("warning: {warning}"));
     }
 
-    let name = quote(id);
-    ensure!(!page.changes.is_empty(), "no recent change of {id} was found. For backups, run `cetcd restore {name}`");
+    ensure!(
+        !page.changes.is_empty(),
+        "no recent change of {id} was found. For backups, run `{}`",
+        command!("restore", id)
+    );
     if page.next.is_some() {
-        inform!(ui, "These are the newest changes. `cetcd history {name}` lists more.");
+        inform!(ui, "These are the newest changes. `{}` lists more.", command!("history", id));
     }
     Ok(page.changes.clone())
 }

@@ -3,13 +3,11 @@
 use std::io::{self, IsTerminal};
 
 use cetcd_api::actions::DescribeEtcdUndoRequest;
-use cetcd_core::base::shell::quote;
+use cetcd_history::rows::ChangeId;
+use cetcd_text::command;
 
 use super::preview;
-use crate::{address::command_prefix, client::Client, output::inform};
-
-/// The scope of a change that includes every key.
-const ALL_KEYS_SCOPE: &str = "_all";
+use crate::{client::Client, output::inform};
 
 /// At a terminal, prints the undo of the deletion at `revision`, if it would put back all `count` keys.
 pub fn suggest_after_deletion(client: &Client, id: &str, key: &[u8], revision: Option<u64>, count: u64) {
@@ -18,9 +16,9 @@ pub fn suggest_after_deletion(client: &Client, id: &str, key: &[u8], revision: O
     let Some(revision) = revision.filter(|_| count > 0 && io::stderr().is_terminal()) else { return };
     let them = if count == 1 { "it" } else { "them" };
 
-    for scope in top_folder(key).into_iter().chain([ALL_KEYS_SCOPE]) {
-        let change = format!("{scope}@{revision}");
-        let command = format!("{} undo {} --change {change}", command_prefix(), quote(id));
+    for change in [ChangeId::for_folder_of(key, revision), ChangeId::for_revisions(revision, revision)] {
+        let change = change.to_string();
+        let command = ui.command(command!("undo", id; "--change" = change));
         let mut request =
             DescribeEtcdUndoRequest { instance_id: id.into(), change_ids: Some(vec![change]), ..Default::default() };
 
@@ -39,24 +37,5 @@ pub fn suggest_after_deletion(client: &Client, id: &str, key: &[u8], revision: O
         {
             return inform!(ui, "To put {them} back: {command}");
         }
-    }
-}
-
-/// The key's top-level folder, which is its scope in the list of changes. `None` if it has none or it needs escaping.
-fn top_folder(key: &[u8]) -> Option<&str> {
-    let end = key.iter().skip(1).position(|byte| *byte == b'/')?;
-    let folder = str::from_utf8(&key[..end + 2]).ok()?;
-    let is_plain = folder.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter));
-    (is_plain && !folder.starts_with('-')).then_some(folder)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_plain_top_folder_is_a_scope() {
-        let scopes = ["/config/a/b", "app/", "/top", "", "/a b/c", "-a/b"].map(|key| top_folder(key.as_bytes()));
-        assert_eq!(scopes, [Some("/config/"), Some("app/"), None, None, None, None]);
     }
 }

@@ -168,7 +168,7 @@ pub(super) fn print_commands(ui: &Ui, summary: &EtcdUndoSummary) {
     for commands in summary.commands.chunk_by(|a, b| a.purpose == b.purpose) {
         print_wrapped(ui, &one_line(&commands[0].purpose));
         for one in commands {
-            inform!(ui, "  {}", one_line(&one.command));
+            inform!(ui, "  {}", one_line(&ui.command(&one.command)));
         }
     }
 }

@@ -2,9 +2,7 @@
 
 use std::fmt::Display;
 
-use cetcd_text::{Text, text};
-
-use crate::base::shell::quote;
+use cetcd_text::{CommandLine, Text, command, text};
 
 /// The data that a restore asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,25 +82,28 @@ impl RestoreStep {
         matches!(self.into, Destination::New(_))
     }
 
-    /// The command line. `instance` is an ID, or a name that is quoted for the shell.
+    /// The command line. `instance` is an ID or a name.
     pub fn command(&self, instance: &dyn Display) -> String {
-        format!("cetcd snapshot restore {instance} {}", self.arguments())
+        self.add_arguments(command!("snapshot restore", instance)).to_string()
     }
 
     /// The part of the command line after the instance.
     pub fn arguments(&self) -> String {
-        let data = match &self.data {
-            RestoreData::Latest { .. } => "--at latest".to_owned(),
-            RestoreData::Snapshot(name) => quote(name),
-            RestoreData::Moment { timeline, index } => format!("--timeline {} --index {index}", quote(timeline)),
+        self.add_arguments(command!("restore")).parameters()
+    }
+
+    /// Completes a restore command that names its instance.
+    pub fn add_arguments(&self, command: CommandLine) -> CommandLine {
+        let command = match &self.data {
+            RestoreData::Latest { .. } => command.option("--at", "latest"),
+            RestoreData::Snapshot(name) => command.argument(name),
+            RestoreData::Moment { timeline, index } => command.option("--timeline", timeline).option("--index", index),
         };
-        let into = match &self.into {
-            Destination::InPlace { .. } => "--replace".to_owned(),
-            Destination::New(name) => format!("--new {}", quote(name.as_deref().unwrap_or("NAME"))),
+        let command = match &self.into {
+            Destination::InPlace { .. } => command.flag("--replace"),
+            Destination::New(name) => command.option("--new", name.as_deref().unwrap_or("NAME")),
         };
-        let accept = if self.accepts_loss() { " --accept-loss" } else { "" };
-        let skip = if self.skips_backup() { " --skip-backup" } else { "" };
-        format!("{data} {into}{accept}{skip}")
+        command.flag_if("--accept-loss", self.accepts_loss()).flag_if("--skip-backup", self.skips_backup())
     }
 
     /// Whole sentences that suggest this restore of the newest data, in English and in Chinese.

@@ -18,7 +18,7 @@ use cetcd_core::{
 use jiff::SignedDuration;
 
 use super::Cause;
-use crate::{changes::cancel::spec_after_cancel, diagnosis::situation::Situation};
+use crate::{changes::cancel::spec_after_cancel, cluster::planned::PlannedOutages, diagnosis::situation::Situation};
 
 /// How long members that may have data are given to come back, before the status suggests giving up on them.
 const MEMBER_RETURN_GRACE: SignedDuration = SignedDuration::from_secs(60);

@@ -132,7 +132,7 @@ pub(crate) fn survey_conditions(inputs: &Inputs<'_>, attachment: &Attachment, su
     let alarms = survey.alarms.as_ref();
     let full = alarms.map(|alarms| alarms.out_of_space.len());
     let fragmented = fragmented_members(status, observed);
-    let planned = planned_defragmentation(status, survey);
+    let planned = super::planned_stop::of_attached_cluster(status).filter(|_| !survey.details.is_password_wrong);
     let unless_planned = |finding: Finding| match &planned {
         Some(fact) if finding.failure().is_some() => Finding::from_problems(fact.clone()),
         _ => finding,
@@ -171,15 +171,6 @@ pub(crate) fn survey_conditions(inputs: &Inputs<'_>, attachment: &Attachment, su
         finding.record(kind, &mut all, now);
     }
     all
-}
-
-/// The defragmentation that cetcd has started, if all other members are known to serve.
-fn planned_defragmentation(status: &Status, survey: &Survey) -> Option<Fact> {
-    let ordinal = status.defragmenting?.ordinal;
-    let mut others = status.external_members().iter().filter(|member| member.ordinal != ordinal);
-    let others_serve = others.all(|member| member.phase == Some(MemberPhase::Running));
-
-    (others_serve && !survey.details.is_password_wrong).then_some(Fact::PlannedDefragmentation { ordinal })
 }
 
 fn finding_from_problems(facts: impl IntoIterator<Item = Fact>) -> Finding {

@@ -1,9 +1,13 @@
 //! Decides whether the recorded planned stops and defragmentations explain a failing condition.
 
 use cetcd_core::{
+    Status,
     base::quorum::quorum,
     observed::{ObservedMember, Process},
-    recorded::planned_stop::{Cause, HostStop},
+    recorded::{
+        planned_stop::{Cause, HostStop},
+        status::MemberPhase,
+    },
     report::{
         condition::{Condition, ConditionKind},
         reason::{Fact, Reason},
@@ -12,7 +16,7 @@ use cetcd_core::{
 
 use super::members::missing_members_fact;
 use crate::{
-    cluster::{health::why_down, inputs::Inputs},
+    cluster::{health::why_down, inputs::Inputs, planned::PlannedOutages},
     diagnosis::assess::Evidence,
     plan,
 };
@@ -24,10 +28,21 @@ pub fn reason(evidence: &Evidence<'_>, kind: ConditionKind) -> Option<Reason> {
     let headline = headline.filter(|_| is_explained(inputs, kind))?;
 
     // A new member can take minutes to receive its database.
-    let joining = inputs.observed.members.iter().filter(|member| stop_cause(inputs, member) == Some(Cause::Membership));
+    let joining = inputs
+        .observed
+        .members
+        .iter()
+        .filter(|member| inputs.status.stop_cause(member.ordinal) == Some(Cause::Membership));
     let outlooks = joining.filter_map(|member| plan::planned_repair(inputs, member));
     let progress = outlooks.filter(|fact| matches!(fact, Fact::MakesProgress { .. }));
     Some([headline].into_iter().chain(progress).collect())
+}
+
+/// The defragmentation that explains an attached cluster's failing checks: all other members are known to serve.
+pub(super) fn of_attached_cluster(status: &Status) -> Option<Fact> {
+    let ordinal = status.defragmenting?.ordinal;
+    let mut others = status.external_members().iter().filter(|member| member.ordinal != ordinal);
+    others.all(|member| member.phase == Some(MemberPhase::Running)).then_some(Fact::PlannedDefragmentation { ordinal })
 }
 
 fn headline(inputs: &Inputs<'_>) -> Option<Fact> {
@@ -68,20 +83,19 @@ fn is_explained(inputs: &Inputs<'_>, kind: ConditionKind) -> bool {
         ConditionKind::Quorum => will_have_quorum(inputs),
         ConditionKind::MembersObserved => {
             observed.unobserved.is_none()
-                && members.all(|member| member.process != Process::Unknown || stop_cause(inputs, member).is_some())
+                && members.all(|member| {
+                    member.process != Process::Unknown || inputs.status.stop_cause(member.ordinal).is_some()
+                })
         }
         ConditionKind::EndpointServing | ConditionKind::PublicAddressServing => {
             // A failed attempt to start the endpoint shows in `Reconciled`.
             let has_failed = |one: &Condition| one.is_fault() && [kind, ConditionKind::Reconciled].contains(&one.kind);
             let is_starting = !observed.endpoint.serving && !inputs.status.conditions.iter().any(has_failed);
-            is_starting && members.any(|member| matches!(stop_cause(inputs, member), Some(Cause::Host(_))))
+            is_starting
+                && members.any(|member| matches!(inputs.status.stop_cause(member.ordinal), Some(Cause::Host(_))))
         }
         _ => false,
     }
-}
-
-fn stop_cause(inputs: &Inputs<'_>, member: &ObservedMember) -> Option<Cause> {
-    Some(inputs.status.member(member.ordinal)?.planned_stop?.cause)
 }
 
 /// Whether the member serves, or only a planned stop prevents that.
@@ -93,7 +107,7 @@ fn will_serve(inputs: &Inputs<'_>, member: &ObservedMember) -> bool {
     let responds = observed.survivor_states.iter().any(|state| state.ordinal == member.ordinal && state.answers);
     let awaits_peer = responds && member.data.is_present() && status.quorum.loss().is_some_and(|loss| loss.voters == 2);
 
-    is_up || awaits_peer || stop_cause(inputs, member).is_some() || awaits_defragmentation(inputs, member)
+    is_up || awaits_peer || inputs.status.stop_cause(member.ordinal).is_some() || awaits_defragmentation(inputs, member)
 }
 
 fn will_have_quorum(inputs: &Inputs<'_>) -> bool {
@@ -106,7 +120,7 @@ fn will_have_quorum(inputs: &Inputs<'_>) -> bool {
     // A new member has no vote until it has caught up, and a removed one has none any more.
     let is_joining = |member: &ObservedMember| {
         let is_retired = status.member(member.ordinal).is_some_and(|record| record.retired);
-        stop_cause(inputs, member) == Some(Cause::Membership) && !is_retired
+        inputs.status.stop_cause(member.ordinal) == Some(Cause::Membership) && !is_retired
     };
     let voters = observed.members.iter().filter(|member| !is_joining(member));
     let needed = quorum(loss.map_or(voters.clone().count(), |loss| loss.voters));

@@ -22,6 +22,7 @@ use cetcd_core::{
 };
 use cetcd_rules::{
     backups::restorable::{Cluster, KeptCopy, Omission, OmissionCause, Restorable, RestorePoint, Sources, State},
+    cluster::planned::PlannedOutages,
     diagnosis::restore_step,
 };
 

@@ -21,7 +21,7 @@ use cetcd_core::{
     recorded::backup::Contents,
     report::{condition::ConditionKind, suggestion::Destination},
 };
-use cetcd_rules::{diagnosis::restore_step, plan::restore::would_back_up};
+use cetcd_rules::{cluster::planned::PlannedOutages, diagnosis::restore_step, plan::restore::would_back_up};
 use cetcd_store::{Txn, kept_users, passwords::RootPasswords, records, remains};
 
 use self::requested::ResolvedRestore;

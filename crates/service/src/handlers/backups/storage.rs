@@ -27,6 +27,9 @@ pub trait BackupStorage: Send + Sync + 'static {
         Ok(Ancestry::default())
     }
 
+    /// Whether the service may be a clone of another that is still running. It may if that is unknown.
+    async fn is_possible_clone(&self) -> bool;
+
     /// The WAL archives, if this storage has any.
     fn archives(&self) -> Option<&dyn crate::Archives> {
         None

@@ -242,7 +242,9 @@ impl Service {
             gaps.iter().zip(stretches.windows(2)).filter(|(_, around)| !is_seamless(&archive, &around[0], &around[1]));
         let overlapping = real
             .map(|(gap, _)| &gap.period)
-            .filter(|gap| wanted.from.is_none_or(|from| from <= gap.end) && wanted.to.is_none_or(|to| gap.start <= to));
+            .filter(|gap| wanted.from.is_none_or(|from| from <= gap.end) && wanted.to.is_none_or(|to| gap.start <= to))
+            // A later page reports an older gap.
+            .filter(|gap| oldest.is_none_or(|oldest| oldest <= gap.end));
         for gap in overlapping.rev().take(MAX_SHOWN_GAPS) {
             let (from, to) = (format_time_millis(gap.start), format_time_millis(gap.end));
             let when = if from == to {

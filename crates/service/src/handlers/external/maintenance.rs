@@ -47,7 +47,7 @@ impl Handler<ModifyEtcdMaintenance> for Service {
                 instance.spec.meta.window.clone_from(window);
             }
 
-            let response = self.describe_maintenance(context, &instance);
+            let response = self.describe_maintenance(context, &instance).await;
             if instance == stored.value {
                 return self.require_view_revision(stored.revision).await.map(|()| Some(response));
             }
@@ -59,9 +59,10 @@ impl Handler<ModifyEtcdMaintenance> for Service {
 }
 
 impl Service {
-    fn describe_maintenance(&self, context: &Context, instance: &Instance) -> ModifyEtcdMaintenanceResponse {
+    async fn describe_maintenance(&self, context: &Context, instance: &Instance) -> ModifyEtcdMaintenanceResponse {
         let meta = &instance.spec.meta;
-        let obstacles = if meta.auto_defrag { self.upkeep_obstacles(context, instance) } else { Reason::default() };
+        let obstacles =
+            if meta.auto_defrag { self.upkeep_obstacles(context, instance).await } else { Reason::default() };
         let blocked = (!obstacles.is_empty()).then(|| Reason::from(Fact::UpkeepBlocked { because: obstacles }));
         ModifyEtcdMaintenanceResponse {
             auto_defrag: meta.auto_defrag,
@@ -70,16 +71,14 @@ impl Service {
         }
     }
 
-    fn upkeep_obstacles(&self, context: &Context, instance: &Instance) -> Reason {
+    async fn upkeep_obstacles(&self, context: &Context, instance: &Instance) -> Reason {
+        let is_possible_clone = self.storage.is_possible_clone().await;
         let status = self.view.status(&instance.id).unwrap_or_default();
         let snapshots = self.view.snapshots_of(&instance.id);
         let snapshots: Vec<&Snapshot> = snapshots.iter().map(Arc::as_ref).collect();
         let twins = self.view.instances_where(|other| upkeep::is_same_cluster(instance, other));
-        let surroundings = Surroundings {
-            snapshots: &snapshots,
-            is_attached_twice: !twins.is_empty(),
-            is_possible_clone: self.view.backup_storage_health().possible_clone.is_some(),
-        };
+        let surroundings =
+            Surroundings { snapshots: &snapshots, is_attached_twice: !twins.is_empty(), is_possible_clone };
         upkeep::obstacles(instance, &status, &surroundings, context.now)
     }
 }

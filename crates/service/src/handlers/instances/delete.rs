@@ -1,5 +1,7 @@
 //! DeleteEtcdInstance: marks an instance for deletion. The controller saves its data and removes it.
 
+mod kept;
+
 use cetcd_api::{
     Code, Effect, Error,
     actions::{DeleteEtcdInstance, DeleteEtcdInstanceRequest, DeleteEtcdInstanceResponse},
@@ -20,6 +22,7 @@ use cetcd_store::{
 };
 use jiff::Timestamp;
 
+use self::kept::Kept;
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -36,6 +39,22 @@ impl Handler<DeleteEtcdInstance> for Service {
         context: &Context,
         request: DeleteEtcdInstanceRequest,
     ) -> Result<DeleteEtcdInstanceResponse, Error> {
+        let result = Box::pin(self.delete_instance(context, &request)).await;
+        if !result.as_ref().is_err_and(|error| error.code() == Code::DryRunOperation) {
+            return result;
+        }
+
+        let instance = self.load_instance_for_change(context, &request.instance_id).await?.value;
+        Err(Kept::after(&instance, &request, self.is_migrating(&instance)).to_dry_run(&instance))
+    }
+}
+
+impl Service {
+    async fn delete_instance(
+        &self,
+        context: &Context,
+        request: &DeleteEtcdInstanceRequest,
+    ) -> Result<DeleteEtcdInstanceResponse, Error> {
         if request.discard_data != Some(true) {
             Box::pin(self.await_migration_finish(context, &request.instance_id)).await?;
         }
@@ -45,7 +64,7 @@ impl Handler<DeleteEtcdInstance> for Service {
             }
             context.require_effect(Effect::TAKES_SNAPSHOT, &context.instance_resource(&request.instance_id))?;
             // Do a dry run first, so that no snapshot is taken for a deletion that would be refused.
-            let checked = crate::dry_run::run_handler(Box::pin(self.begin_deletion(context, &request))).await;
+            let checked = crate::dry_run::run_handler(Box::pin(self.begin_deletion(context, request))).await;
             if checked.code() != Code::DryRunOperation {
                 return Err(checked);
             }
@@ -54,11 +73,15 @@ impl Handler<DeleteEtcdInstance> for Service {
                 Box::pin(self.take_final_snapshot(context, &instance, name)).await?;
             }
         }
-        Box::pin(self.begin_deletion(context, &request)).await
+        Box::pin(self.begin_deletion(context, request)).await
     }
-}
 
-impl Service {
+    /// Whether a migration's source still has members in the instance's cluster.
+    fn is_migrating(&self, instance: &Instance) -> bool {
+        let status = self.view.status(&instance.id).unwrap_or_default();
+        Migration::while_source_remains(instance, &status).is_some()
+    }
+
     /// Does not wait for open tasks. They fail in the transaction that accepts the deletion, so that two tasks never
     /// run together.
     async fn begin_deletion(
@@ -76,24 +99,28 @@ impl Service {
                 context.require_effect(Effect::DELETES_BACKUPS, &context.instance_resource(&request.instance_id))?;
             }
             if current.value.spec.meta.deletion_protection {
-                return Err(deletion_protected_error(&current.value));
+                if request.override_protection != Some(true) {
+                    return Err(deletion_protected_error(&current.value));
+                }
+                // The stored flag stays, so that a deletion that is withdrawn leaves the instance protected.
+                context
+                    .require_effect(Effect::OVERRIDES_PROTECTION, &context.instance_resource(&request.instance_id))?;
             }
-            let status = self.view.status(&current.value.id).unwrap_or_default();
-            let is_migrating = Migration::while_source_remains(&current.value, &status).is_some();
+            let is_migrating = self.is_migrating(&current.value);
             if is_migrating && request.discard_data != Some(true) {
                 return Err(migration_unfinished_error(&current.value));
             }
 
             let mut instance = current.value.clone();
             instance.generation += 1;
-            if is_migrating || !keeps_data(&instance, request) {
-                instance.spec.requests.deleting = true;
-            } else {
+            if Kept::after(&instance, request, is_migrating) == Kept::Everything {
                 instance.spec.requests.deletion = Some(Box::new(Deletion {
                     generation: instance.generation,
                     requested_at: context.now,
                     final_snapshot: request.final_snapshot_name.clone(),
                 }));
+            } else {
+                instance.spec.requests.deleting = true;
             }
             require_owner(context, &current.value.spec, &instance.spec)?;
 
@@ -120,7 +147,7 @@ impl Service {
         if request.final_snapshot_name.is_some() && request.final_snapshot_name != accepted.final_snapshot {
             return Err(already_deleting_error(&instance));
         }
-        if keeps_data(&instance, request) {
+        if Kept::after(&instance, request, false) == Kept::Everything {
             return Ok(Some(DeleteEtcdInstanceResponse {}));
         }
 
@@ -157,15 +184,6 @@ impl Service {
         let tasks = range.entries.iter().map(records::decode::<Task>).collect::<Result<Vec<_>, _>>().map_err(failed)?;
         Ok(tasks.into_iter().filter(|task| task.value.state == TaskState::Process).collect())
     }
-}
-
-/// Whether the controller is to save the data before it deletes the instance.
-fn keeps_data(instance: &Instance, request: &DeleteEtcdInstanceRequest) -> bool {
-    let spec = &instance.spec;
-    // The owner of a hibernated instance may rely on its final backup, so that is still checked.
-    let skips_backup = request.skip_backup == Some(true) && spec.cluster.hibernate.is_none();
-    let gives_up = request.final_snapshot_name.is_none() && (skips_backup || request.discard_data == Some(true));
-    spec.hosting.is_hosted() && !spec.meta.delete_backups && !gives_up
 }
 
 fn already_deleting_error(instance: &Instance) -> Error {

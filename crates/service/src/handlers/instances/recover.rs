@@ -24,6 +24,7 @@ use cetcd_core::{
     },
 };
 use cetcd_rules::{
+    cluster::planned::PlannedOutages,
     cluster::salvage::amend_loss_reason,
     diagnosis::{causes::awaits_password, restore_step},
 };

@@ -1,5 +1,7 @@
 //! ResizeEtcdInstance and UpgradeEtcdInstance.
 
+use std::cmp::Reverse;
+
 use cetcd_api::{
     Code, Error, Text,
     actions::{
@@ -15,7 +17,8 @@ use cetcd_core::{
     recorded::status::Phase,
     report::{condition::ConditionKind, suggestion::Suggestion},
 };
-use cetcd_rules::changes::progress::phase;
+use cetcd_rules::{changes::progress::phase, cluster::planned::PlannedOutages};
+use cetcd_text::command;
 
 use super::parameters;
 use crate::{Context, Handler, Service, handlers::state_words::localized_state_name, steps::SuggestionExt};
@@ -55,8 +58,10 @@ impl Handler<UpgradeEtcdInstance> for Service {
         self.require_running(context, &instance, Text::new("upgraded", "升级"))?;
         self.change_desired_state(context, &request.instance_id, TaskKind::UpgradeInstance, |instance| {
             let from = self.desired_version(instance);
-            upgrade::check(&from, &version)
-                .map_err(|refusal| upgrade_refused_error(refusal, instance, &from, &version))?;
+            upgrade::check(&from, &version).map_err(|refusal| {
+                let error = upgrade_refused_error(refusal, instance, &from, &version);
+                self.describe_route(instance, &version).into_iter().fold(error, Error::with_appended_text)
+            })?;
             self.refuse_or_discard_v2_data(instance, &version, request.discard_v2_data == Some(true))?;
             instance.spec.cluster.version = version.clone();
             instance.spec.requests.upgrades += 1;
@@ -110,6 +115,20 @@ impl Service {
             "The instance `{id}` is {phase}. It can be {change} only when it is running and all members are healthy.",
             "实例 `{id}` 当前状态为“{phase}”，所有成员正常运行后才能{change}。"
         ))
+    }
+}
+
+impl Service {
+    /// The commands that lead to `to` in several upgrades. Installed versions are preferred, and then newer ones.
+    fn describe_route(&self, instance: &Instance, to: &EtcdVersion) -> Option<Text> {
+        let mut offered = self.offered_versions_for_runtime(instance.spec.hosting.kubernetes().is_some());
+        offered.sort_by_cached_key(|version| Reverse((self.is_installed(version), version.clone())));
+
+        let route = upgrade::route(&self.desired_version(instance), to, &offered)?;
+        let commands: Vec<String> =
+            route.iter().map(|step| format!("`{}`", command!("upgrade", instance.id, step))).collect();
+        let commands = Text::new(commands.join(", then "), commands.join("、"));
+        Some(text!([commands], "To get there, run {commands}.", "请依次执行 {commands}。"))
     }
 }
 

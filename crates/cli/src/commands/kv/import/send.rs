@@ -14,6 +14,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     Action, RequestOf,
     actions::{DeleteEtcdKeyRequest, RecordEtcdKeyImportRequest, SetEtcdKeyRequest},
+    limits,
     structures::{EtcdImportedKeys, EtcdKeyBasis, EtcdKeyDeletion, EtcdKeyWrite},
 };
 use cetcd_client::Reply;
@@ -21,6 +22,8 @@ use cetcd_cluster::{
     edit::CompareAndSwap,
     import::{Report, Transactions},
 };
+use cetcd_history::rows::ChangeId;
+use cetcd_text::CommandLine;
 use etcd_client::{Compare, CompareOp, ResponseHeader, Txn, TxnOp, TxnResponse};
 use tokio::sync::mpsc::{self, UnboundedSender};
 
@@ -36,7 +39,6 @@ use crate::{
     client::Client,
     output::inform,
     progress::Progress,
-    rate_limit::retry_if_rate_limited,
     signals::stop_signal,
 };
 
@@ -47,8 +49,6 @@ const MIN_PART_KEYS: usize = 500;
 const AUDITED_BYTES: usize = 60 << 10;
 /// The size of a key's entry in the audit log, without the key.
 const AUDIT_ENTRY_BYTES: usize = 72;
-/// The most keys that the API takes in a request.
-const MAX_PART_KEYS: usize = 2000;
 /// Parts grow once there would be more than this many, which is the API's rate limit for one second.
 const PREFERRED_PARTS: usize = 20;
 /// The largest response for several keys. Their values in the cluster may be much larger than those in the file.
@@ -73,7 +73,7 @@ pub struct Outcome {
     /// Whether a failed request may have written further keys.
     pub is_uncertain: bool,
     /// The ID that selects every write which the service was told of, including those without a response.
-    pub open_id: Option<String>,
+    pub open_id: Option<ChangeId>,
     /// The first reason why the import stopped.
     pub error: Option<anyhow::Error>,
 }
@@ -153,7 +153,7 @@ pub struct Sender<'a> {
     /// The `ImportId` of all requests.
     number: u64,
     /// The start of a command to print before the first write, such as `cetcd undo shop`.
-    undo: Option<String>,
+    undo: Option<CommandLine>,
     undo_printed: Once,
     wait_printed: Once,
     is_stopping: AtomicBool,
@@ -167,7 +167,7 @@ impl<'a> Sender<'a> {
         id: &'a str,
         session: Option<&'a DirectSession>,
         basis: Basis,
-        undo: Option<String>,
+        undo: Option<CommandLine>,
     ) -> Self {
         Self {
             client,
@@ -184,15 +184,20 @@ impl<'a> Sender<'a> {
         }
     }
 
-    fn open_id(&self) -> String {
-        format!("_all:import.{}@{}-end", self.number, self.basis.revision.max(1) + 1)
+    fn open_id(&self) -> ChangeId {
+        ChangeId::for_open_import(self.number, self.basis.revision.max(1) + 1)
     }
 
     /// A command that is killed cannot print its undo afterwards.
     fn print_undo_once(&self) {
         let Some(undo) = &self.undo else { return };
         self.undo_printed.call_once(|| {
-            inform!(self.client.ui(), "If this is interrupted, undo it with: {undo} --change {}", self.open_id());
+            let ui = self.client.ui();
+            inform!(
+                ui,
+                "If this is interrupted, undo it with: {}",
+                ui.command(undo.clone().option("--change", self.open_id()))
+            );
         });
     }
 
@@ -223,7 +228,7 @@ impl<'a> Sender<'a> {
         let mut is_interrupted = false;
         let mut outcome = Outcome::default();
         let mut progress = Progress::new(ui);
-        let part_keys = total.div_ceil(PREFERRED_PARTS).clamp(MIN_PART_KEYS, MAX_PART_KEYS);
+        let part_keys = total.div_ceil(PREFERRED_PARTS).clamp(MIN_PART_KEYS, limits::MAX_IMPORT_KEYS);
 
         // A key that was renamed exists under its new name before the old one is deleted.
         for phase in [Phase::Writes, Phase::Deletions] {
@@ -343,7 +348,7 @@ impl<'a> Sender<'a> {
     fn send_after_task<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
         let began = Instant::now();
         loop {
-            let result = retry_if_rate_limited(|| self.client.call(request));
+            let result = self.client.call(request);
             let may_wait = began.elapsed() < TASK_TIMEOUT && !self.is_stopping.load(Ordering::Relaxed);
             if !may_wait || !result.as_ref().is_err_and(route::is_refused_for_task) {
                 return result.map_err(route::explain_failure);

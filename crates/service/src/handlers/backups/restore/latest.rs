@@ -20,6 +20,7 @@ use cetcd_core::{
 };
 use cetcd_rules::{
     backups::restorable::{OmissionCause, RestorePoint},
+    cluster::planned::PlannedOutages,
     diagnosis::restore_step,
 };
 use futures::future::join_all;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use cetcd_api::{Language, Text, actions::UndoEtcdKeysRequest, structures::EtcdUndoCommand, text};
-use cetcd_core::base::shell::quote;
 use cetcd_etcd::keyspace::escape;
 use cetcd_kube_storage::undo::{Hazard, MAX_REMEDIES, Remedy};
 use cetcd_undo::{Skip, Summary};
@@ -42,7 +41,7 @@ fn describe_deletion(removes: &BTreeMap<String, u64>, is_conflict: bool, loses_d
 }
 
 fn command_for_remedy(remedy: &Remedy, undo: &UndoEtcdKeysRequest) -> (String, Text) {
-    let again = |key: &[u8], allowed| single_key_undo(undo, escape(key), allowed).to_command_line(quote);
+    let again = |key: &[u8], allowed| single_key_undo(undo, escape(key), allowed).to_command_line().to_string();
     let (command, purpose) = match remedy {
         Remedy::Delete { command, removes, is_conflict, loses_data, .. } => {
             return (command.clone(), describe_deletion(removes, *is_conflict, *loses_data));
@@ -79,7 +78,7 @@ fn command_for_remedy(remedy: &Remedy, undo: &UndoEtcdKeysRequest) -> (String, T
             ),
         ),
         Remedy::Show(key) => (
-            format!("{} --values --dry-run", again(key, None)),
+            single_key_undo(undo, escape(key), None).to_command_line().flag("--values").flag("--dry-run").to_string(),
             text!(
                 "Show the earlier object. Then create or edit it with kubectl, without its status.",
                 "显示先前的对象，然后用 kubectl 重新创建或修改它（不含 status）。"
@@ -123,7 +122,7 @@ fn command_for_later_edits(summary: &Summary, undo: &UndoEtcdKeysRequest) -> Opt
         "Only if the later edits are unwanted too, revert those keys anyway. Add `--values --dry-run` to see the difference first.",
         "仅当之后的修改也不需要保留时，才强制还原这些键。加上 `--values --dry-run` 可先查看差异。"
     );
-    Some((overriding.to_command_line(quote), purpose))
+    Some((overriding.to_command_line().to_string(), purpose))
 }
 
 /// The follow-up commands for a plan. `undo` must have the target that the preview found.
@@ -142,7 +141,7 @@ pub(super) fn commands_for_plan(
         // Undoing to the same moment again would also revert the edits that are made in the meantime.
         let is_moment = undo.change_ids.as_ref().is_none_or(Vec::is_empty);
         let only_deleted = undo.only_deleted.max((is_moment && !is_cut).then_some(true));
-        let command = UndoEtcdKeysRequest { only_deleted, ..undo.clone() }.to_command_line(quote);
+        let command = UndoEtcdKeysRequest { only_deleted, ..undo.clone() }.to_command_line().to_string();
         required.push((command, text!("Then undo the rest.", "然后撤销其余部分。")));
     }
     let left_alone = [
@@ -160,7 +159,8 @@ pub(super) fn commands_for_plan(
         sample.names.iter().filter(|key| !key.ends_with('…')).take(MAX_OPTIONAL_COMMANDS_PER_KIND).map(move |key| {
             (
                 UndoEtcdKeysRequest { change_ids: None, ..single_key_undo(undo, key.clone(), None) }
-                    .to_command_line(quote),
+                    .to_command_line()
+                    .to_string(),
                 purpose.clone(),
             )
         })
